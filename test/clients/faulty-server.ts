@@ -67,10 +67,10 @@ function flipBit(body: Buffer): Buffer {
   return body;
 }
 
-/** Imitates servers before 0.3.0, which send no manifest, and no ETag in the parts of a batch. */
-function asOldServer(body: Buffer, headers: IncomingHttpHeaders): Buffer {
+/** The client must then fetch the manifest, as it does for a large file. */
+function withoutManifest(body: Buffer, headers: IncomingHttpHeaders): Buffer {
   delete headers['cairn-manifest'];
-  return Buffer.from(body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n/gm, ''), 'latin1');
+  return body;
 }
 
 function withoutTags(body: Buffer, headers: IncomingHttpHeaders): Buffer {
@@ -139,7 +139,6 @@ const handlers: Readonly<Record<string, () => Handler>> = {
     incoming.resume().on('end', () => refuse(response, 503, error));
   },
   'flips a bit': changing(flipBit),
-  'is of version 0.2.0, and flips a bit': changing((body, headers) => flipBit(asOldServer(body, headers))),
   'drops entity tags, and flips a bit': changing((body, headers) => flipBit(withoutTags(body, headers))),
   'shortens downloads': () => (incoming, response, target) =>
     passChanged(incoming, response, target, (body) => (isDownload(incoming) ? body.subarray(0, 0) : body)),
@@ -149,14 +148,14 @@ const handlers: Readonly<Record<string, () => Handler>> = {
     ),
   'damages manifests': () => (incoming, response, target) =>
     passChanged(incoming, response, target, (body, headers) =>
-      incoming.url!.startsWith('/blobs/') ? body.subarray(0, -1) : asOldServer(body, headers),
+      incoming.url!.startsWith('/blobs/') ? body.subarray(0, -1) : withoutManifest(body, headers),
     ),
   'stores a new version of "busy" during downloads': () => (incoming, response, target) =>
     passChanged(incoming, response, target, async (body, headers) => {
       const form = new FormData();
       form.set('file', new Blob(['newer']), 'busy');
       if (isDownload(incoming)) await (await fetch(`${target}/api/v1/files`, { method: 'POST', body: form })).text();
-      return asOldServer(body, headers);
+      return withoutManifest(body, headers);
     }),
   'flips a bit after a cut': () => (incoming, response, target) => {
     if (!isDownload(incoming) || incoming.headers.range !== undefined)

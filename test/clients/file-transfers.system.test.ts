@@ -119,7 +119,7 @@ for (const { client, needs, prepare } of transferClients) {
       await expectLatest(1, bytes);
     });
 
-    it('adds no second version if the retry reaches an older server', async () => {
+    it('adds no second version if the retry reaches a proxy that blocks the route', async () => {
       const { path, bytes } = await localFile(100);
       const { url } = await startRecordingProxy(server.url, (line, index) =>
         index === 0 ? { loses: 'response' } : isDirect(line) && { refusal: 405 },

@@ -1,4 +1,4 @@
-// What an interrupted delta of a large file costs, through the command and each library, and beside earlier releases.
+// What an interrupted delta of a large file costs, through the command and each library, and beside the last release.
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -164,21 +164,6 @@ for (const { client, needs, prepare: prepareClient } of clients) {
       expect(fetchedBytes).toBeLessThanOrEqual(30 * mib);
       expect(bytes.equals(await filesAt(url).download('new'))).toBe(true);
     });
-
-    for (const wanted of ['0.9.0', '0.10.0'] as const) {
-      describeWith(`with a server of ${wanted}`, 'the whole git history', findRelease(wanted), (release) => {
-        it.each(['by chunks', 'against a base'] as const)(
-          'uploads %s, and sends no more than before',
-          async (shape) => {
-            const { url } = await startServer(await testDirectory(), { program: await compileRelease(release) });
-            const expectStored = await prepare(url, shape);
-            const looksUp = release !== '0.9.0' || shape === 'against a base';
-            expect(await sentBy(url, put)).toBeLessThan((looksUp ? 85 : 101) * mib);
-            await expectStored(url);
-          },
-        );
-      });
-    }
   });
 }
 
@@ -218,30 +203,28 @@ describe('three replicas', () => {
   });
 });
 
-for (const wanted of ['0.9.0', '0.10.0'] as const) {
-  describeWith(`the command of ${wanted}`, 'the whole git history', findRelease(wanted), (release) => {
-    const command = async (server: string, program?: string) => {
-      const args = ['file', 'put', path, '--name', 'new'];
-      const { code, stderr } = await runCairn(args, { server, ownProcess: true, ...(program && { program }) });
-      if (code !== 0) throw new Error(stderr);
-    };
+describeWith('the command of the last release', 'the whole git history', findRelease('0.11.0'), (release) => {
+  const command = async (server: string, program?: string) => {
+    const args = ['file', 'put', path, '--name', 'new'];
+    const { code, stderr } = await runCairn(args, { server, ownProcess: true, ...(program && { program }) });
+    if (code !== 0) throw new Error(stderr);
+  };
 
-    it.each(['by chunks', 'against a base'] as const)('uploads %s', async (shape) => {
-      const [{ url }, program] = [await startServer(await testDirectory()), await compileRelease(release)];
-      const expectStored = await prepare(url, shape);
-      await command(url, program);
-      await expectStored(url);
-    });
-
-    it('continues the session that a delta has begun, also on a server of that release', async () => {
-      const [data, program] = [await testDirectory(), await compileRelease(release)];
-      const first = await startServer(data);
-      const expectStored = await prepare(first.url, 'by chunks');
-      await interrupt(first.url, 'by chunks', command);
-      await first.stop();
-      const { url } = await startServer(data, { program });
-      expect(await sentBy(url, (proxy) => command(proxy, program))).toBeLessThanOrEqual(30 * mib);
-      await expectStored(url);
-    });
+  it.each(['by chunks', 'against a base'] as const)('uploads %s', async (shape) => {
+    const [{ url }, program] = [await startServer(await testDirectory()), await compileRelease(release)];
+    const expectStored = await prepare(url, shape);
+    await command(url, program);
+    await expectStored(url);
   });
-}
+
+  it('continues the session that a delta has begun, also on a server of that release', async () => {
+    const [data, program] = [await testDirectory(), await compileRelease(release)];
+    const first = await startServer(data);
+    const expectStored = await prepare(first.url, 'by chunks');
+    await interrupt(first.url, 'by chunks', command);
+    await first.stop();
+    const { url } = await startServer(data, { program });
+    expect(await sentBy(url, (proxy) => command(proxy, program))).toBeLessThanOrEqual(30 * mib);
+    await expectStored(url);
+  });
+});

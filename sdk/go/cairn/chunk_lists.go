@@ -122,7 +122,7 @@ func (s *Store) looksUnrelated(ctx context.Context, content io.ReaderAt, size in
 	for at, end := int64(0), size*deltaRatioMax; at < end; {
 		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(pb.ListChunksRequestAverageBytes, average).
 			Int(pb.ListChunksRequestStart, at).Int(pb.ListChunksRequestStrideBytes, stride))
-		// Servers before 0.5.0 ignore the stride.
+		// A page without a window, as of an empty base, would repeat forever.
 		if err != nil || page.Int(pb.ListChunksResponseNextStart) < at+stride ||
 			slices.ContainsFunc(rows, func(row chunkRow) bool { return local[row] }) {
 			return false

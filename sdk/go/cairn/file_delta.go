@@ -53,11 +53,6 @@ func (s *Store) tryFileDelta(
 		return "", nil
 	}
 	mayHaveChanged := filestamp.Watch(content)
-	describeServer := sync.OnceValue(func() wire.Fields {
-		// This fails if the server is too old to take stored chunks, or refuses the caller.
-		response, _ := s.unary(ctx, "cairn.v1.DeltaService/ListChunks", nil)
-		return response
-	})
 	var plan filePlan
 	if base != nil && !s.looksUnrelated(ctx, content, size, base) {
 		if plan, err = s.planFile(ctx, content, base); err != nil {
@@ -65,8 +60,9 @@ func (s *Store) tryFileDelta(
 		}
 	}
 	if size >= lookedUpBytesMin && 2*plan.copied < size {
-		cut := chunking{describeServer().Int(pb.ListChunksResponseAverageBytes), describeServer().
-			Int(pb.ListChunksResponseFixedBytes)}
+		// A refusal leaves no chunk size, and so no plan.
+		server, _ := s.unary(ctx, "cairn.v1.DeltaService/ListChunks", nil)
+		cut := chunking{server.Int(pb.ListChunksResponseAverageBytes), server.Int(pb.ListChunksResponseFixedBytes)}
 		if other, isRead := s.planFromStore(ctx, fileName, content, cut); isRead && other.copied >= plan.copied {
 			plan = other
 		}
@@ -89,7 +85,7 @@ func (s *Store) tryFileDelta(
 	if !plan.isWorthwhile() {
 		return "", check()
 	}
-	if plan.needsSession() && describeServer().Int(pb.ListChunksResponseAppendsToSessions) != 0 {
+	if plan.needsSession() {
 		send := func(part bridge.Part) error { return s.appendDelta(ctx, content, plan, part, check) }
 		delta := &bridge.Delta{Append: send, Check: check, IsVerified: plan.isOfChunks}
 		return bridge.UploadDelta(ctx, s.files, fileName, content, options, delta)
@@ -200,7 +196,8 @@ func sampleOf(ranges []byteRange, average int64) (windows []byteRange) {
 	return windows
 }
 
-// listStored fails if the server is too old to list stored chunks, or their sizes do not allow it.
+// listStored fails if the server lists no stored chunks, as for a base that it stores whole, or their sizes do not
+// allow it.
 func (s *Store) listStored(ctx context.Context, base wire.Message, isBlob bool) (stored storedChunks, isListed bool) {
 	stored.indexes = map[chunkRow]int{}
 	for len(stored.rows) <= storedChunksMax {

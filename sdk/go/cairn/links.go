@@ -44,7 +44,12 @@ func (s *Store) FileLinkWith(ctx context.Context, file string, lifetime time.Dur
 		Text(pb.CreateLinkRequestFileDownloadAs, options.DownloadAs)
 	request := wire.Message{}.Bytes(pb.CreateLinkRequestFile, target).
 		Int(pb.CreateLinkRequestStableSeconds, int64(options.StableFor/time.Second))
-	return s.linkWith(ctx, request, lifetime, options != FileLinkOptions{Version: options.Version})
+	if options != (FileLinkOptions{Version: options.Version}) {
+		if err := s.requireCurrentServer(ctx); err != nil {
+			return Link{}, err
+		}
+	}
+	return s.link(ctx, request, lifetime)
 }
 
 // UploadTerms describe the one file that a link stores.
@@ -59,6 +64,9 @@ type UploadTerms struct {
 
 // FileUploadLink signs a link that accepts a PUT, or a resumable upload, of one file.
 func (s *Store) FileUploadLink(ctx context.Context, terms UploadTerms, lifetime time.Duration) (Link, error) {
+	if err := s.requireCurrentServer(ctx); err != nil {
+		return Link{}, err
+	}
 	target := wire.Message{}.Text(pb.CreateLinkRequestUploadFileName, terms.Name).
 		Int(pb.CreateLinkRequestUploadFileBytesMax, terms.BytesMax).
 		Text(pb.CreateLinkRequestUploadFileContentType, terms.ContentType).
@@ -79,16 +87,9 @@ func (s *Store) UploadLink(ctx context.Context, digest Digest, lifetime time.Dur
 				Int(pb.CreateLinkRequestUploadSizeBytes, digest.Size)), lifetime)
 }
 
-func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Duration) (Link, error) {
-	return s.linkWith(ctx, target, lifetime, false)
-}
-
-func (s *Store) linkWith(ctx context.Context, target wire.Message, lifetime time.Duration, hasOptions bool) (link Link, err error) {
+func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Duration) (link Link, err error) {
 	request := target.Int(pb.CreateLinkRequestExpiresIn, int64(lifetime/time.Second))
 	err = s.unaryWith(ctx, "cairn.v1.AccessService/CreateLink", request, func(response wire.Fields, server string) error {
-		if hasOptions && !response.Has(pb.CreateLinkResponseHasAppliedOptions) {
-			return errorWithReason("unimplemented", "this server is too old for inline, named or stable links", ReasonOldServer)
-		}
 		link = Link{URL: server + "/" + response.Text(pb.CreateLinkResponsePath),
 			ExpiresAt: time.UnixMilli(response.Int(pb.CreateLinkResponseExpiresAtMs))}
 		return nil

@@ -33,9 +33,6 @@ func (s *Store) findMissing(ctx context.Context, digests []Digest, isCollectable
 // isCache reports whether the server evicts blobs. Only a cache reports when a lease ends.
 func (s *Store) isCache(ctx context.Context) (bool, error) {
 	response, err := s.unary(ctx, "cairn.v1.RetentionService/ExtendLease", nil)
-	if CodeOf(err) == CodeUnimplemented {
-		return false, nil
-	}
 	return response.Int(pb.ExtendLeaseResponseKeptUntilMs) != 0, err
 }
 

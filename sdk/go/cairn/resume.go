@@ -58,7 +58,7 @@ func (u *resumableUpload) getOffset(ctx context.Context, server *Store) (int64, 
 		return 0, err
 	}
 	if err != nil {
-		// An older release does not have the method. The upload reports any other problem.
+		// The upload starts again, and reports the problem if it lasts.
 		return 0, nil
 	}
 	offset := min(max(response.Int(pb.GetUploadOffsetResponseOffset), 0), u.digest.Size)

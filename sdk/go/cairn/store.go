@@ -2,7 +2,6 @@ package cairn
 
 import (
 	"fmt"
-	"sync/atomic"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -10,15 +9,14 @@ import (
 
 // Store has a Client's methods for blobs, trees and links. It is safe for concurrent use by multiple goroutines.
 type Store struct {
-	files           *files.Client
-	caller          bridge.Caller
-	recent          *recentVersions
-	isServerCurrent *atomic.Bool
+	files  *files.Client
+	caller bridge.Caller
+	recent *recentVersions
 }
 
 // NewStore returns a store that shares the client's addresses, credentials, connections and retries.
 func NewStore(c *files.Client) *Store {
-	return &Store{files: c, caller: bridge.CallerOf(c), recent: new(recentVersions), isServerCurrent: new(atomic.Bool)}
+	return &Store{files: c, caller: bridge.CallerOf(c), recent: new(recentVersions)}
 }
 
 // ErrNotFound matches the error for a missing blob, tree or file in errors.Is. CodeOf classifies all errors.

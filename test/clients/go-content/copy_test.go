@@ -71,3 +71,16 @@ func TestPurgeLeavesNoNumbers(t *testing.T) {
 		equal(t, must(f.files.GetFileInfo(ctx, must(f.files.Upload(ctx, name, []byte("three"))))).Version, next)
 	}
 }
+
+func TestABatchYieldsNoFileThatItCannotVerify(t *testing.T) {
+	f := connect(t)
+	id := must(f.files.Upload(ctx, t.Name(), []byte("one")))
+	f.changeResponses("/batch/download", func(body []byte) []byte {
+		return []byte(strings.Replace(string(body), "ETag:", "Else:", 1))
+	})
+	var codes []cairn.Code
+	for _, err := range f.files.DownloadBatch(ctx, []string{id, id}) {
+		codes = append(codes, cairn.CodeOf(err))
+	}
+	equal(t, codes, []cairn.Code{cairn.CodeCorrupt, cairn.CodeOf(nil)})
+}

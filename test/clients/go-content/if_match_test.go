@@ -29,15 +29,6 @@ func TestIfMatch(t *testing.T) {
 			sessions := len(must(f.files.ListUploadSessions(ctx)))
 			equal(t, codeFor(stale.ETag()), cairn.CodeFailedPrecondition)
 			equal(t, codeFor(cairn.FileInfo{}.ETag()), cairn.CodeInvalidArgument)
-			// A server of 0.1.0 has neither field, nor the route for names.
-			f.refusesNames.Store(true)
-			f.changeResponses("/api/", func(body []byte) []byte {
-				body = bytes.ReplaceAll(body, []byte("manifest"), []byte("________"))
-				return bytes.ReplaceAll(body, []byte("if_exists"), []byte("_________"))
-			})
-			equal(t, codeFor(latest.ETag()), cairn.CodeUnimplemented)
-			f.change.Store(nil)
-			f.refusesNames.Store(false)
 			equal(t, must(f.files.GetFileInfo(ctx, latest.FileID)), latest)
 			equal(t, len(must(f.files.ListUploadSessions(ctx))), sessions)
 			check(change(t.Name(), latest.FileID, latest.Manifest))

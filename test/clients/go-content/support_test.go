@@ -30,10 +30,9 @@ var ctx = context.Background()
 // fixture is a client behind a proxy that counts the bytes of bodies, and can change responses.
 type fixture struct {
 	*cas.Store
-	refusesNames atomic.Bool
-	files        *client.Client
-	traffic      atomic.Int64
-	change       atomic.Pointer[func(path string, body []byte) []byte]
+	files   *client.Client
+	traffic atomic.Int64
+	change  atomic.Pointer[func(path string, body []byte) []byte]
 }
 
 func connect(t *testing.T, configure ...func(*client.Config)) *fixture {
@@ -57,10 +56,6 @@ func connect(t *testing.T, configure ...func(*client.Config)) *fixture {
 	server := httptest.NewServer(http.HandlerFunc(func(writer http.ResponseWriter, request *http.Request) {
 		body, _ := io.ReadAll(request.Body)
 		f.traffic.Add(int64(len(body)))
-		if f.refusesNames.Load() && strings.HasPrefix(request.URL.Path, "/files/") {
-			http.NotFound(writer, request)
-			return
-		}
 		request = request.Clone(request.Context())
 		request.Body = io.NopCloser(bytes.NewReader(body))
 		proxy.ServeHTTP(writer, request)

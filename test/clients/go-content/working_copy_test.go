@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
@@ -132,12 +133,14 @@ func TestASyncSucceedsWithoutItsRecordButNotWithADamagedOne(t *testing.T) {
 	equal(t, cairn.CodeOf(errorOf(f.Sync(ctx, damaged, options))), cairn.CodeFailedPrecondition)
 }
 
-func TestANamedSyncNeedsACurrentServer(t *testing.T) {
+func TestANamedSyncAndLinkOptionsNeedACurrentServer(t *testing.T) {
 	f, directory, options := connect(t), directoryOf(t, texts{"a": ""}), cairn.SyncOptions{Name: t.Name()}
 	// An unknown field takes the place of the release.
 	withoutRelease := func(body []byte) []byte { body[strings.LastIndexByte(string(body), 2<<3|2)] = 9<<3 | 2; return body }
 	f.changeResponses("GetTime", withoutRelease)
 	equal(t, reasonOf(errorOf(f.Sync(ctx, directory, options))), cairn.ReasonOldServer)
+	equal(t, reasonOf(errorOf(f.FileLinkWith(ctx, "a", time.Hour, cairn.FileLinkOptions{Inline: true}))), cairn.ReasonOldServer)
+	equal(t, reasonOf(errorOf(f.FileUploadLink(ctx, cairn.UploadTerms{Name: "a"}, time.Hour))), cairn.ReasonOldServer)
 	must(f.Sync(ctx, directory, cairn.SyncOptions{}))
 	f.change.Store(nil)
 	must(f.Sync(ctx, directory, options))

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
-	"path"
 	"strconv"
 	"strings"
 	"unicode"
@@ -145,13 +144,8 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 			return
 		}
 		parts := multipart.NewReader(response.Body, parameters["boundary"])
-		for i, fileID := range fileIDs {
+		for _, fileID := range fileIDs {
 			file, isLast, err := c.nextFile(ctx, parts, fileID)
-			if err == errUncheckable {
-				_ = response.Body.Close()
-				c.downloadEach(ctx, fileIDs[i:], yield)
-				return
-			}
 			if !yield(file, err) || isLast {
 				return
 			}
@@ -159,33 +153,6 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 		// Only the closing boundary shows that the response is complete.
 		if _, err := parts.NextRawPart(); err != io.EOF {
 			yield(BatchDownloaded{}, brokenBatch(err))
-		}
-	}
-}
-
-// errUncheckable marks a part without a manifest, as sent by servers before 0.3.0.
-var errUncheckable = errors.New("the part cannot be verified")
-
-// downloadEach downloads the files of a batch with separate requests.
-func (c *Client) downloadEach(ctx context.Context, fileIDs []string, yield func(BatchDownloaded, error) bool) {
-	downloadOne := func(fileID string) (shouldContinue bool) {
-		file := BatchDownloaded{FileID: fileID}
-		var content io.ReadCloser
-		info, err := c.GetFileInfo(ctx, fileID)
-		if err == nil {
-			content, err = c.Open(ctx, fileID, DownloadOptions{Version: info.Version})
-		}
-		if err != nil {
-			isItemError := errors.Is(err, ErrFileNotFound) || errors.Is(err, ErrInvalidParameter) || errors.Is(err, ErrStorage)
-			return yield(file, err) && isItemError
-		}
-		defer content.Close()
-		file.FileName, file.FileSize, file.Content = path.Base(info.FileName), info.FileSize, content
-		return yield(file, nil)
-	}
-	for _, fileID := range fileIDs {
-		if !downloadOne(fileID) {
-			return
 		}
 	}
 }
@@ -201,7 +168,7 @@ func (c *Client) nextFile(
 	if part.Header.Get("X-Code") == "0" {
 		named := manifestOf(http.Header(part.Header))
 		if named.root == "" {
-			return file, true, errUncheckable
+			return file, false, errCorrupt("the file cannot be verified: its part of the batch names no manifest")
 		}
 		file.FileName, file.Content = part.FileName(), c.checked(ctx, named, part)
 		file.FileSize, _ = strconv.ParseInt(part.Header.Get("Content-Length"), 10, 64)

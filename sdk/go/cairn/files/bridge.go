@@ -16,10 +16,9 @@ func init() {
 	}
 	bridge.HasSession = func(ctx context.Context, client any, fileName string, size int64) bool {
 		// A caller that may not list sessions cannot resume one.
-		sessions, _ := client.(*Client).listSessions(ctx, fileName, false)
+		sessions, _ := client.(*Client).listSessions(ctx, fileName)
 		return slices.ContainsFunc(sessions, func(session *UploadSession) bool {
-			return session.FileName == fileName && session.FileSize == size && session.UploadedSize > 0 &&
-				!session.state.NamesChunks
+			return session.FileSize == size && session.UploadedSize > 0 && !session.state.NamesChunks
 		})
 	}
 	bridge.UploadDelta = func(
@@ -38,7 +37,10 @@ func (c *calls) bridged(compression bool) bridge.Caller {
 			return attempt(c.onceAt(address).bridged(compression))
 		})
 	}
-	return bridge.Caller{Do: c.doBridged, Retry: retry, HasRetries: c.config.RetryCount > 0, Compression: compression}
+	return bridge.Caller{
+		Do: c.doBridged, Retry: retry, RequireRelease: c.requireRelease,
+		HasRetries: c.config.RetryCount > 0, Compression: compression,
+	}
 }
 
 // onceAt returns calls that go to one server, and are not retried.

@@ -30,6 +30,7 @@ type calls struct {
 	// preferred is the index of the server to try first.
 	preferred        atomic.Int64
 	hasReachedServer atomic.Bool
+	isServerCurrent  atomic.Bool
 }
 
 func newCalls(config Config) (*calls, error) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -43,9 +42,6 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 	if _, err := c.calls.data(ctx, call{method: http.MethodGet, path: pathOf(query, "files", fileID, "info")}, &source); err != nil {
 		return nil, err
 	}
-	if source.Manifest == "" {
-		return nil, errOldServer("Copy")
-	}
 	request := map[string]any{
 		"file_name": newName, "manifest": source.Manifest, "if_exists": cmp.Or(options.IfExists, IfExistsVersion),
 	}
@@ -58,32 +54,14 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 	add := call{method: http.MethodPost, path: pathOf(nil, "files", "stored")}.withJSON(request)
 	add.header.Set("Idempotency-Key", rand.Text())
 	if options.IfMatch != "" {
-		condition, err := matchHeader(options.IfMatch)
+		condition, err := c.calls.condition(ctx, options.IfMatch)
 		if err != nil {
 			return nil, err
 		}
 		add.header["If-Match"] = condition["If-Match"]
 	}
-	if err := c.addCopy(ctx, add, &copied); err != nil {
+	if _, err := c.calls.data(ctx, add, &copied); err != nil {
 		return nil, err
 	}
 	return copied.withEntryType(), nil
-}
-
-// addCopy makes and retries the call. An older server ignores its idempotency key, so a retry's condition may fail on
-// the first attempt's own version. The outcome is then unknown, and addCopy returns the first error.
-func (c *Client) addCopy(ctx context.Context, add call, copied *FileInfo) error {
-	add.isOnce = true
-	_, first := c.calls.data(ctx, add, copied)
-	if !hasLostServer(first) && !isConflict(first) || errors.Is(first, ErrConnectionRefused) || ctx.Err() != nil {
-		return first
-	}
-	add.isOnce = false
-	_, err := c.calls.data(ctx, add, copied)
-	var e *Error
-	isUnmet := errors.As(err, &e) && (e.Status == http.StatusPreconditionFailed || e.Is(ErrFileAlreadyExists))
-	if isUnmet && hasLostServer(first) {
-		return first
-	}
-	return err
 }

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// directRoute decides when a file travels through /files/{name}, which needs neither a lookup nor a session. Older
-// servers lack the route, and a proxy may block it, so every use has a fallback under /api/v1.
+// directRoute decides when a file travels through /files/{name}, which needs neither a lookup nor a session. A proxy
+// may block the route, so every use has a fallback under /api/v1.
 type directRoute struct{ skipsLeft atomic.Int64 }
 
 var errUseFallback = errors.New("the direct route cannot be used")

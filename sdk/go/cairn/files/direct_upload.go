@@ -98,8 +98,8 @@ func (c *Client) directCall(path string, content []byte, options UploadOptions) 
 	return put.withBytes(content), nil
 }
 
-// mayRefuseRoute reports whether an older server or a proxy may have refused the route. If the request is at fault, the
-// session fails in the same way.
+// mayRefuseRoute reports whether a proxy may have refused the route. If the request is at fault, the session fails
+// in the same way.
 func mayRefuseRoute(err error) bool {
 	var e *Error
 	refusals := []int{

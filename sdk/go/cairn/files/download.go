@@ -54,8 +54,8 @@ func (c *Client) DownloadTo(
 }
 
 // Open returns a reader for a file or a range of it. The caller must close it. If the connection breaks, the download
-// resumes on the same version; with a server before 0.6.0, reading fails with ErrNetwork if the file has changed. A whole
-// file is verified against its checksums, and reading fails with ErrStorage on a mismatch.
+// resumes on the same version. A whole file is verified against its checksums, and reading fails with ErrStorage on a
+// mismatch.
 func (c *Client) Open(ctx context.Context, fileID string, options DownloadOptions) (io.ReadCloser, error) {
 	return c.open(ctx, fileID, c.isName(fileID), options)
 }

@@ -17,7 +17,7 @@ type FileEntry struct {
 	// CreatedAt is the time of the first version, ModifiedAt of this version.
 	CreatedAt  time.Time `json:"created_at"`
 	ModifiedAt time.Time `json:"modified_at"`
-	// ContentType is empty if the upload gave none. Servers before 0.6.0 omit it from listings.
+	// ContentType is empty if the upload gave none.
 	ContentType string `json:"content_type,omitempty"`
 }
 
@@ -27,8 +27,8 @@ type FileInfo struct {
 	ChunkCount   int    `json:"chunk_count"`
 	ReplicaCount int    `json:"replica_count"`
 	ContentType  string `json:"content_type"`
-	// Manifest is the digest of the chunk list. Servers of 0.1.0 omit it.
-	Manifest string `json:"manifest,omitempty"`
+	// Manifest is the digest of the chunk list.
+	Manifest string `json:"manifest"`
 }
 
 // withEntryType fills the field that the decoder skips, because FileInfo has one of the same name.
@@ -125,16 +125,9 @@ func (c *Client) Purge(ctx context.Context, fileID string) error {
 
 // DeleteIfMatch is Delete with the condition of UploadOptions.IfMatch.
 func (c *Client) DeleteIfMatch(ctx context.Context, fileID, ifMatch string) error {
-	condition, err := matchHeader(ifMatch)
+	condition, err := c.calls.condition(ctx, ifMatch)
 	if err != nil {
 		return err
-	}
-	info, err := c.GetFileInfo(ctx, fileID)
-	if err != nil {
-		return err
-	}
-	if info.Manifest == "" {
-		return errCannotMatch()
 	}
 	return c.delete(ctx, fileID, url.Values{}, condition)
 }

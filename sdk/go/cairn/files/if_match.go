@@ -1,6 +1,7 @@
 package files
 
 import (
+	"context"
 	"net/http"
 	"regexp"
 )
@@ -21,10 +22,11 @@ func matchHeader(ifMatch string) (http.Header, error) {
 	return http.Header{"If-Match": {ifMatch}}, nil
 }
 
-// errCannotMatch is for a server of 0.1.0, which would ignore the header.
-func errCannotMatch() *Error { return errOldServer("IfMatch") }
-
-func errOldServer(feature string) *Error {
-	return ErrInvalidParameter.withMessage("this server is too old for %s", feature).
-		withStatus(http.StatusNotImplemented).withReason("old_server")
+// condition is matchHeader, once the server is known to obey the header.
+func (c *calls) condition(ctx context.Context, ifMatch string) (http.Header, error) {
+	header, err := matchHeader(ifMatch)
+	if err != nil {
+		return nil, err
+	}
+	return header, c.requireRelease(ctx, c.readRelease)
 }

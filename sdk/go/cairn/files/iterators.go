@@ -16,15 +16,19 @@ func (c *Client) files(ctx context.Context, prefix string, pageSize int) iter.Se
 	return func(yield func(FileEntry, error) bool) {
 		query := page(0, pageSize)
 		query.Set("after", "")
-		for number := 1; ; number++ {
+		query.Set("prefix", prefix)
+		for {
 			var found struct {
 				Files []FileEntry
 				More  *bool
 			}
-			query.Set("prefix", prefix)
 			path := pathOf(nil, "files") + "?" + query.Encode()
 			if _, err := c.calls.data(ctx, call{method: http.MethodGet, path: path}, &found); err != nil {
 				yield(FileEntry{}, err)
+				return
+			}
+			if found.More == nil {
+				yield(FileEntry{}, ErrInternal.withMessage("the listing does not say whether it is complete"))
 				return
 			}
 			for _, file := range found.Files {
@@ -33,12 +37,8 @@ func (c *Client) files(ctx context.Context, prefix string, pageSize int) iter.Se
 				}
 				query.Set("after", file.FileName)
 			}
-			if len(found.Files) == 0 || found.More != nil && !*found.More {
+			if len(found.Files) == 0 || !*found.More {
 				return
-			}
-			// Servers before 0.3.0 have no cursor.
-			if found.More == nil {
-				query = page(number+1, pageSize)
 			}
 		}
 	}

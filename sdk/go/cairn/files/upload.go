@@ -20,8 +20,8 @@ type UploadOptions struct {
 	ContentType string
 	// IfExists is IfExistsVersion by default.
 	IfExists string
-	// Resume takes over an unfinished upload of the same content, started by any process. The content must be seekable.
-	// By default, an upload above 1 MiB begins with a copy of such an upload, and leaves that to its sender.
+	// Resume makes an upload of any size begin with a copy of an unfinished upload of the same content, started by any
+	// process, as one above 1 MiB does by default. The content must be seekable.
 	Resume bool
 	// IfMatch makes the upload fail with failed_precondition unless the latest version has this content. It is
 	// FileInfo.ETag(), the ETag of a download, or * for any existing file. A non-seekable stream then needs a Size.
@@ -42,8 +42,10 @@ func (c *Client) UploadFrom(
 	if err := checkContent(content); err != nil {
 		return "", err
 	}
-	if _, err := matchHeader(options.IfMatch); options.IfMatch != "" && err != nil {
-		return "", err
+	if options.IfMatch != "" {
+		if _, err := c.calls.condition(ctx, options.IfMatch); err != nil {
+			return "", err
+		}
 	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek {
 		if whole, err := restOf(file); err == nil {
@@ -119,8 +121,8 @@ func (c *Client) uploadInSession(
 		if !isLast {
 			session, err = c.findResumable(ctx, fileName, whole, options)
 		}
-		// The session's sender may be alive. With an older server, the only way to resume is to take the session.
-		if err == nil && (session == nil || !options.Resume && session.state.CopiedFrom.isReported) {
+		// The session's sender may be alive, so the upload continues a copy.
+		if err == nil {
 			session, err = c.createOwnSession(ctx, options.session(fileName, whole.size), session)
 		}
 		if err != nil {
@@ -143,15 +145,15 @@ func (c *Client) uploadInSession(
 func (c *Client) findResumable(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (*UploadSession, error) {
-	sessions, err := c.listSessions(ctx, fileName, options.Resume)
+	sessions, err := c.listSessions(ctx, fileName)
 	if err != nil && !errors.Is(err, ErrPermissionDenied) {
 		return nil, err
 	}
 	slices.SortFunc(sessions, func(a, b *UploadSession) int { return cmp.Compare(b.UploadedSize, a.UploadedSize) })
 	ifExists := cmp.Or(options.IfExists, IfExistsVersion)
 	for _, session := range sessions {
-		if session.UploadedSize == 0 || session.FileName != fileName || session.FileSize != whole.size ||
-			session.state.IfExists != ifExists || !options.acceptsType(session.state.ContentType) {
+		if session.UploadedSize == 0 || session.FileSize != whole.size ||
+			session.state.IfExists != ifExists || session.state.ContentType != options.ContentType {
 			continue
 		}
 		// Another process may have ended the session since it was listed.
@@ -161,13 +163,6 @@ func (c *Client) findResumable(
 		}
 	}
 	return nil, nil
-}
-
-func (o UploadOptions) acceptsType(ofSession optionalText) bool {
-	if ofSession.isReported {
-		return ofSession.text == o.ContentType
-	}
-	return o.Resume
 }
 
 // uploadMissing uploads the rest of a file whose beginning has been compared, verifies it, and completes the session.

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"io"
 	"math/bits"
@@ -51,25 +50,11 @@ type sessionState struct {
 	ChunkSize    int64   `json:"chunk_size"`
 	IfExists     string  `json:"if_exists"`
 	Sender       *string `json:"sender"`
-	// ContentType is a string or null. Servers before 0.6.0 omit it.
-	ContentType optionalText `json:"content_type"`
-	// CopiedFrom is omitted by servers before 0.7.0, which cannot copy sessions.
-	CopiedFrom optionalText `json:"copied_from"`
+	ContentType  string  `json:"content_type"`
 	// NamesChunks means that a delta has named stored chunks, which a resumed upload looks up again.
 	NamesChunks bool `json:"names_chunks"`
-	// PartCRC32 is in the response to a part, since 0.7.0.
-	PartCRC32 *uint32 `json:"part_crc32"`
-}
-
-// optionalText distinguishes null, which leaves the text empty, from a missing field.
-type optionalText struct {
-	text       string
-	isReported bool
-}
-
-func (o *optionalText) UnmarshalJSON(encoded []byte) error {
-	o.isReported = true
-	return json.Unmarshal(encoded, &o.text)
+	// PartCRC32 is in the response to a part.
+	PartCRC32 uint32 `json:"part_crc32"`
 }
 
 // UploadSessionOptions describe the file to upload. ChunkSize limits the size of one request; 0 means no limit.
@@ -138,11 +123,11 @@ func (c *Client) createSession(
 
 // ListUploadSessions returns the incomplete uploads, including those of other processes.
 func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, error) {
-	return c.listSessions(ctx, "", true)
+	return c.listSessions(ctx, "")
 }
 
-// listSessions asks only for the sessions of fileName, unless that is empty. Older servers ignore the name.
-func (c *Client) listSessions(ctx context.Context, fileName string, allPages bool) ([]*UploadSession, error) {
+// listSessions asks only for the sessions of fileName, unless that is empty.
+func (c *Client) listSessions(ctx context.Context, fileName string) ([]*UploadSession, error) {
 	var sessions []*UploadSession
 	for number := 1; ; number++ {
 		var found struct {
@@ -161,7 +146,7 @@ func (c *Client) listSessions(ctx context.Context, fileName string, allPages boo
 		for _, state := range found.Uploads {
 			sessions = append(sessions, c.session(ctx, state, rand.Text()))
 		}
-		if !allPages || number*found.PageSize >= found.Total {
+		if number*found.PageSize >= found.Total {
 			return sessions, nil
 		}
 	}
@@ -222,12 +207,9 @@ func (s *UploadSession) Complete() (string, error) { return s.complete(nil) }
 
 // CompleteIfMatch is Complete with the condition of UploadOptions.IfMatch.
 func (s *UploadSession) CompleteIfMatch(ifMatch string) (string, error) {
-	condition, err := matchHeader(ifMatch)
+	condition, err := s.calls.condition(s.ctx, ifMatch)
 	if err != nil {
 		return "", err
-	}
-	if s.state.IfExists == "" {
-		return "", errCannotMatch()
 	}
 	return s.complete(condition)
 }
@@ -279,8 +261,8 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 // verify aborts the upload if the server has received other bytes than these.
 func (s *UploadSession) verify(whole section) error {
 	_, matches, err := s.compare(whole)
-	// The checksums need the right to read, and a server since 0.2.0.
-	if errors.Is(err, ErrPermissionDenied) || errors.Is(err, ErrFileNotFound) {
+	// The checksums need the right to read.
+	if errors.Is(err, ErrPermissionDenied) {
 		matches, err = s.equalsSent(whole)
 	}
 	if matches || err != nil {
@@ -460,8 +442,7 @@ func (s *UploadSession) catchUp(failure error, first, end int64) error {
 func (s *UploadSession) isOnlySender(before *string, at int64) bool {
 	now := s.state.Sender
 	if now == nil {
-		// Older servers do not track senders. They are recognized by the missing if_exists.
-		return s.state.IfExists == "" || before == nil && s.UploadedSize <= at
+		return before == nil && s.UploadedSize <= at
 	}
 	return *now == s.sender || before != nil && *now == *before && s.UploadedSize <= at
 }
@@ -505,15 +486,13 @@ func (s *UploadSession) put(part section, start, end int64) error {
 	if _, err := s.calls.data(s.ctx, put, &state); err != nil {
 		return err
 	}
-	if s.confirmedBytes == s.UploadedSize && state.PartCRC32 != nil && *state.PartCRC32 == sent.checksum.Load() {
+	if s.confirmedBytes == s.UploadedSize && state.PartCRC32 == sent.checksum.Load() {
 		s.confirmedBytes = state.UploadedSize
 	} else {
 		s.confirmedBytes = 0
 	}
 	// The server's own checksum also shows damage on the way.
-	if state.PartCRC32 != nil {
-		sent.checksum.Store(*state.PartCRC32)
-	}
+	sent.checksum.Store(state.PartCRC32)
 	s.learn(state)
 	return nil
 }

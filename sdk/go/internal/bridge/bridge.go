@@ -35,9 +35,11 @@ type Caller struct {
 	Do func(context.Context, Call) error
 	// Retry applies the retry policy to an attempt of several calls. The attempt's Caller makes each of them once, to one
 	// server. More progress resets the count of retries.
-	Retry       func(ctx context.Context, progress func() int64, attempt func(Caller) error) error
-	HasRetries  bool
-	Compression bool
+	Retry func(ctx context.Context, progress func() int64, attempt func(Caller) error) error
+	// RequireRelease fails unless the server obeys all restrictions. It calls read for the release until one has passed.
+	RequireRelease func(ctx context.Context, read func(context.Context) (string, error)) error
+	HasRetries     bool
+	Compression    bool
 }
 
 // Part says where and by whom a session's next bytes are appended. After is the last sender, or empty.

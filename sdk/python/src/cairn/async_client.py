@@ -9,15 +9,15 @@ from typing import BinaryIO, Self, cast, overload
 
 from .arguments import check_text
 from .batch import DownloadedFile, download_batch, upload_batch
-from .calls import Calls, data_of, keyed_post, path_of
+from .calls import Calls, data_of, path_of
 from .config import ClientConfig
 from .content import Content
 from .content_client import ContentClient
 from .direct_route import DirectRoute
 from .direct_upload import NewVersion
 from .download import Asked, download
-from .errors import CairnError, old_server
-from .if_match import cannot_match, match_header
+from .errors import CairnError
+from .if_match import condition
 from .info_cache import InfoCache
 from .limits import LIST_PAGE, SESSIONS_PAGE
 from .named_files import find_file, id_of, is_name, iter_files
@@ -71,7 +71,7 @@ class AsyncClient(ContentClient):
         `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.
         """
         check_text(file_name, "file_name")
-        match_header(if_match)
+        await condition(self._calls, if_match)
         new = NewVersion(file_name, content_type, if_exists, if_match)
         return await self._uploads.upload(new, content, size, resume, delta)
 
@@ -188,27 +188,22 @@ class AsyncClient(ContentClient):
 
         Adds no version if `new_name` has them already. `if_exists` and `if_match` concern `new_name`.
         """
-        headers = {"idempotency-key": uuid.uuid4().hex, **match_header(if_match)}
+        headers = {"idempotency-key": uuid.uuid4().hex, **await condition(self._calls, if_match)}
         body = {"file_name": check_text(new_name, "new_name"), "if_exists": if_exists}
         file_id = await id_of(self._calls, file_id)
         source = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
-        if "manifest" not in source:
-            raise old_server("copy")
         body["manifest"] = source["manifest"]
         if "s3_headers" in source:
             body["s3_headers"] = source["s3_headers"]
         if content_type := content_type or source["content_type"]:
             body["content_type"] = content_type
         path = path_of("files", "stored")
-        copied = await keyed_post(self._calls, path, body, headers)
-        return cast(FileInfo, copied)
+        return cast(FileInfo, await self._calls.data("POST", path, json_body=body, headers=headers))
 
     async def delete(self, file_id: str, *, if_match: str | None = None, purge: bool = False) -> None:
         """Deletes a file and all its versions. With `purge` they get no grace period. `if_match` is as in `upload`."""
-        headers = match_header(if_match)
+        headers = await condition(self._calls, if_match)
         found_id = await id_of(self._calls, file_id)
-        if headers and "manifest" not in await self.get_file_info(found_id):
-            raise cannot_match()
         # A file that was renamed after the lookup is no longer the one that the caller means.
         name = None if found_id == file_id else file_id
         path = path_of("files", found_id, file_name=name, purge="true" if purge else None)

@@ -2,7 +2,6 @@
 
 import json
 import os
-import posixpath
 import re
 import uuid
 from collections.abc import AsyncGenerator, Sequence
@@ -16,8 +15,7 @@ from urllib.parse import quote
 from .arguments import check_text, wrong_argument
 from .calls import Calls, body_of, error_of, path_of
 from .content import Content, check_content, pieces_of
-from .download import Asked, download
-from .errors import CairnError, FileNotFound, InternalError, InvalidParameter, NetworkError, StorageError
+from .errors import CairnError, InternalError, InvalidParameter, NetworkError, StorageError
 from .limits import BATCH_FILES_MAX, BATCH_HEAD_BYTES_MAX, PIECE_BYTES
 from .manifest import WANTS_MANIFEST, checked, foreign_content, manifest_named_by
 from .wire import Answer, Body
@@ -92,35 +90,27 @@ async def download_batch(
     body = body_of(json.dumps({"file_ids": [check_text(each, "file_ids") for each in file_ids]}).encode())
     headers = {"content-type": "application/json", **WANTS_MANIFEST}
     response = await calls.call("POST", path_of("files", "batch", "download"), headers=headers, body=body)
-    uncheckable: Sequence[str] = []
     try:
         content_type = response.headers.get("content-type", "of no type")
         boundary = re.search(r'boundary="?([^";\s]+)', content_type)
         if boundary is None:
             raise foreign_content(content_type)
         parts = _Parts(response, f"--{boundary[1]}".encode(), bytes_max)
-        for index, file_id in enumerate(file_ids):
-            file = await _file_of(calls, file_id, *await parts.next())
-            if file is None:
-                uncheckable = file_ids[index:]
-                break
-            yield file
-        else:
-            await parts.end()
+        for file_id in file_ids:
+            yield await _file_of(calls, file_id, *await parts.next())
+        await parts.end()
     finally:
         await response.close()
-    for file_id in uncheckable:
-        yield await _download_alone(calls, file_id)
 
 
-async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) -> DownloadedFile | None:
-    """Returns None for a part that cannot be verified: servers before 0.3.0 omit its manifest."""
+async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) -> DownloadedFile:
     if head["x-code"] != "0":
         error = json.loads(content)
         return DownloadedFile(file_id, error=error_of(error["code"], error["message"], None, error.get("details")))
     manifest = manifest_named_by(head["etag"], head["cairn-manifest"])
     if manifest is None:
-        return None
+        problem = "the file cannot be verified: its part of the batch names no manifest"
+        return DownloadedFile(file_id, error=StorageError(problem))
 
     async def pieces() -> AsyncGenerator[bytes]:
         for at in range(0, len(content), PIECE_BYTES):
@@ -132,15 +122,6 @@ async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) ->
     except StorageError as damage:
         return DownloadedFile(file_id, error=damage)
     return DownloadedFile(file_id, head.get_filename("") or "", content)
-
-
-async def _download_alone(calls: Calls, file_id: str) -> DownloadedFile:
-    try:
-        info = await calls.data("GET", path_of("files", file_id, "info"))
-        content = b"".join([piece async for piece in download(calls, Asked(file_id, info["version"]))])
-    except (FileNotFound, InvalidParameter, StorageError) as error:
-        return DownloadedFile(file_id, error=error)
-    return DownloadedFile(file_id, posixpath.basename(info["file_name"]), content)
 
 
 class _Parts:

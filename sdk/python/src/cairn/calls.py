@@ -251,25 +251,6 @@ def _needs_other_server(error: CairnError) -> bool:
     return error.status == 507 or isinstance(error, NoAvailableNode) or _is_about_tls(error)
 
 
-async def keyed_post(calls: Calls, path: str, body: dict[str, Any], headers: dict[str, str]) -> Any:
-    """Makes and retries a call that has an idempotency key.
-
-    An older server ignores the key, so a retry's condition may fail on the first attempt's own version. The outcome is
-    then unknown, and this raises the first error.
-    """
-    try:
-        return await calls.data("POST", path, json_body=body, headers=headers, is_repeatable=False)
-    except CairnError as first:
-        if isinstance(first, ConnectionRefused) or not _may_retry(first, is_repeatable=True):
-            raise
-        try:
-            return await calls.data("POST", path, json_body=body, headers=headers)
-        except CairnError as error:
-            if has_lost_server(first) and error.status in (409, 412):
-                raise first from error
-            raise
-
-
 def _may_retry(error: CairnError, is_repeatable: bool) -> bool:
     if isinstance(error, ConnectionRefused):
         return not _is_about_tls(error)

@@ -17,6 +17,7 @@ from .formats.digest import Digest, decode_digest, hash_of, is_digest
 from .formats.protobuf import field
 from .formats.tree_entry import TreeEntry, check_path
 from .links import Link, create_link
+from .server_release import require_current_server
 from .rpc import Listing, paged
 from .trees.checkout import CheckoutResult, check_out
 from .trees.checkout_plan import CheckoutOptions
@@ -218,8 +219,9 @@ class ContentClient:
         target += field(pb.CREATE_LINK_REQUEST_FILE_DOWNLOAD_AS, check_text(download_as or "", "download_as"))
         request = field(pb.CREATE_LINK_REQUEST_FILE, target)
         request += field(pb.CREATE_LINK_REQUEST_STABLE_SECONDS, check_count(stable_for, "stable_for"))
-        has_options = bool(inline or download_as or stable_for)
-        return await create_link(self._calls, request, expires_in, has_options=has_options)
+        if inline or download_as or stable_for:
+            await require_current_server(self._calls)
+        return await create_link(self._calls, request, expires_in)
 
     async def link_upload_file(
         self,
@@ -235,6 +237,7 @@ class ContentClient:
         target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_BYTES_MAX, check_count(bytes_max, "bytes_max"))
         target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_CONTENT_TYPE, check_text(content_type or "", "content_type"))
         target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_OVERWRITE, bool(overwrite))
+        await require_current_server(self._calls)
         return await create_link(self._calls, field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE, target), expires_in)
 
     async def link_tree(self, tree: Digest | str, *, expires_in: int = 3600) -> Link:

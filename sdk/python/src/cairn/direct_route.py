@@ -1,7 +1,7 @@
 """
 Decides when a file travels through `/files/{name}`, which needs neither a lookup nor a session.
 
-Older servers lack the route, and a proxy may block it, so every use has a fallback under `/api/v1`.
+A proxy may block the route, so every use has a fallback under `/api/v1`.
 """
 
 import re

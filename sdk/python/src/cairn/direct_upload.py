@@ -18,7 +18,7 @@ from .if_match import match_header
 from .named_files import find_file
 from .shapes import IfExists
 
-# How an older server or a proxy may refuse the route. If the request is at fault, the session fails in the same way.
+# How a proxy may refuse the route. If the request is at fault, the session fails in the same way.
 _REFUSALS = {*range(200, 401), 403, 404, 405, 413, 415, 501}
 
 

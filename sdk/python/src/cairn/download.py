@@ -38,11 +38,7 @@ class Asked:
 
 
 async def download(calls: Calls, asked: Asked, by_name: DirectRoute | None = None) -> AsyncGenerator[bytes]:
-    """
-    With `by_name`, `asked.file_id` is the file's name. Raises `StorageError` for wrong bytes.
-
-    With a server before 0.6.0, raises `NetworkError` if the file has changed when the download resumes.
-    """
+    """With `by_name`, `asked.file_id` is the file's name. Raises `StorageError` for wrong bytes."""
     if asked.start < 0 or (asked.length or 0) < 0:
         raise InvalidParameter("the start and length of a range must not be negative")
     if asked.length == 0:
@@ -84,7 +80,7 @@ async def _open_by_name(calls: Calls, asked: Asked, route: DirectRoute) -> tuple
 
 
 def _pinned(asked: Asked, response: Answer) -> Asked | None:
-    """Asks for the version that the response names. None if the server is older, or a proxy has dropped the headers."""
+    """Asks for the version that the response names. None if a proxy has dropped the headers."""
     file_id, version = response.headers.get("x-file-id"), response.headers.get("cairn-file-version", "")
     return replace(asked, file_id=file_id, version=int(version)) if file_id and version.isdecimal() else None
 
@@ -95,7 +91,7 @@ async def _whole(calls: Calls, asked: Asked, first: Answer) -> AsyncGenerator[by
         # A proxy dropped the ETag, so the response does not identify its version.
         await first.close()
         info = await calls.data("GET", path_of("files", asked.file_id, "info", version=asked.version))
-        manifest = manifest_named_by(info.get("manifest"))
+        manifest = manifest_named_by(info["manifest"])
         if manifest is None:
             raise StorageError("the download cannot be verified: does a proxy remove its ETag header?")
         asked = replace(asked, version=info["version"])

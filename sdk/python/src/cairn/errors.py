@@ -64,9 +64,6 @@ class CairnError(Exception):
             self.error_code = _code_of_status.get(status, self.error_code)
 
 
-LumeoFSError = CairnError
-
-
 class InvalidParameter(CairnError):
     error_code: ErrorCode = "invalid_argument"
     code, name = 1001, "INVALID_PARAMETER"
@@ -206,9 +203,3 @@ def referenced_content() -> Iterator[None]:
         yield
     except FileNotFound as error:
         raise lost_content(f"the content is lost: {error}") from error
-
-
-def old_server(feature: str) -> InvalidParameter:
-    error = InvalidParameter(f"this server is too old for {feature}", 501)
-    error.reason = "old_server"
-    return error

@@ -56,7 +56,7 @@ async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resu
         latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
     except FileNotFound, PermissionDenied:
         return None
-    base = field(pb.STORED_CONTENT_MANIFEST, hash_of(latest["manifest"])) if "manifest" in latest else None
+    base = field(pb.STORED_CONTENT_MANIFEST, hash_of(latest["manifest"])) if latest else None
     condition = field(pb.ASSEMBLE_REQUEST_FILE_FAIL_IF_EXISTS, must_be_new or None)
     condition += field(pb.ASSEMBLE_REQUEST_FILE_KNOWN_VERSION, latest.get("version"))
     target = field(
@@ -85,14 +85,12 @@ async def _try_delta(
     """
     watched = _WatchedPart(content)
     best = _FilePlan(None, [], b"", False)
-    server: Message | None = None
     with suppress(CairnError):
         if base is not None and not await looks_unrelated(calls, content, base):
             best = await _plan_from_base(calls, watched, base)
     with suppress(CairnError):
         if content.size >= limits.LOOKED_UP_BYTES_MIN and 2 * saved_bytes(best.steps) < content.size:
-            server = await _describe_server(calls)
-            chunking = chunking_of(server)
+            chunking = chunking_of(await unary(calls, "DeltaService/ListChunks"))
             if chunking is not None and await has_sampled_chunks(calls, content, chunking) and not await may_resume():
                 steps, digest = await plan_from_store(calls, watched, chunking)
                 if saved_bytes(steps) > saved_bytes(best.steps):
@@ -101,22 +99,12 @@ async def _try_delta(
                     )
     with suppress(CairnError):
         if saved_bytes(best.steps) * limits.DELTA_RATIO_MAX >= content.size:
-            if _needs_session(best, content.size) and (server or await _describe_server(calls)).integer(
-                pb.LIST_CHUNKS_RESPONSE_APPENDS_TO_SESSIONS
-            ):
+            if _needs_session(best, content.size):
                 return SessionDelta(partial(_append, calls, content, best, watched), watched.check, best.is_of_chunks)
             header = target + best.digest_field
             return await assemble(calls, content, None, best.base, header, best.steps, 0, watched.check)
     await watched.check()
     return None
-
-
-async def _describe_server(calls: Calls) -> Message:
-    """An empty message if the server is too old to take stored chunks, or refuses the caller."""
-    try:
-        return await unary(calls, "DeltaService/ListChunks")
-    except CairnError:
-        return Message(b"")
 
 
 def _needs_session(plan: _FilePlan, size: int) -> bool:
@@ -165,8 +153,7 @@ async def _may_resume(calls: Calls, name: str, size: int, resumes: bool) -> bool
     """Whether an interrupted upload of all bytes may have stored the chunks. The client then resumes that."""
     with suppress(PermissionDenied):
         sessions = await list_sessions(calls, file_name=name) if resumes else []
-        alike = (one for one in sessions if (one.file_name, one.file_size) == (name, size))
-        return any(one.uploaded_size > 0 and not one.names_chunks for one in alike)
+        return any(one.file_size == size and one.uploaded_size > 0 and not one.names_chunks for one in sessions)
     return False
 
 
@@ -210,7 +197,7 @@ async def _plan_from_base(calls: Calls, content: _WatchedPart, base: bytes) -> _
     try:
         stored, chunking = await list_stored(calls, base)
     except InvalidParameter:
-        # The server is too old to list stored chunks, or their sizes do not allow it.
+        # The base is stored whole, or the sizes of its chunks do not allow a comparison.
         plan = await plan_delta(calls, content, base)
         return _FilePlan(
             base, plan.steps, field(pb.ASSEMBLE_REQUEST_HEADER_DIGEST, encode_digest(content.digest())), False

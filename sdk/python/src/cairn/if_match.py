@@ -3,7 +3,8 @@
 import re
 
 from .arguments import check_text, wrong_argument
-from .errors import InvalidParameter, old_server
+from .calls import Calls
+from .server_release import release_by_http, require_current_server
 
 
 def match_header(if_match: str | None) -> dict[str, str]:
@@ -16,6 +17,8 @@ def match_header(if_match: str | None) -> dict[str, str]:
     return {"if-match": "*" if tag is None else f'"{tag[1]}"'}
 
 
-def cannot_match() -> InvalidParameter:
-    """For a server of 0.1.0, which would ignore the header."""
-    return old_server("if_match")
+async def condition(calls: Calls, if_match: str | None) -> dict[str, str]:
+    """`match_header`, once the server is known to obey the header."""
+    if header := match_header(if_match):
+        await require_current_server(calls, release_by_http)
+    return header

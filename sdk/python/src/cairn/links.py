@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 
 from .arguments import check_count
 from .calls import Calls
-from .errors import old_server
 from .formats import pb
 from .formats.protobuf import field
 from .rpc import unary
@@ -19,15 +18,13 @@ class Link:
     expires_at: datetime
 
 
-async def create_link(calls: Calls, target: bytes, expires_in: int, *, has_options: bool = False) -> Link:
+async def create_link(calls: Calls, target: bytes, expires_in: int) -> Link:
     link = await unary(
         calls,
         "AccessService/CreateLink",
         target,
         field(pb.CREATE_LINK_REQUEST_EXPIRES_IN, check_count(expires_in, "expires_in")),
     )
-    if has_options and not link.integer(pb.CREATE_LINK_RESPONSE_HAS_APPLIED_OPTIONS):
-        raise old_server("inline, named or stable links")
     return Link(
         f"{calls.address}/{link.text(pb.CREATE_LINK_RESPONSE_PATH)}",
         datetime.fromtimestamp(link.integer(pb.CREATE_LINK_RESPONSE_EXPIRES_AT_MS) / 1000, UTC),

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import AsyncGenerator
-from itertools import count
 from typing import Any
 
 from .arguments import check_text
@@ -15,7 +14,7 @@ from .shapes import FileEntry
 async def list_after(calls: Calls, prefix: str, after: str, page_size: int) -> tuple[list[FileEntry], bool]:
     """Returns a page, and whether the server reports more."""
     page = await calls.data("GET", path_of("files", prefix=prefix or None, after=after, page_size=page_size))
-    return page["files"], page.get("more", False)
+    return page["files"], page["more"]
 
 
 async def first_file(calls: Calls, prefix: str) -> FileEntry | None:
@@ -46,16 +45,12 @@ async def id_of(calls: Calls, file: str) -> str:
 
 
 async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry]:
-    position: dict[str, object] = {"after": ""}
-    for next_page in count(2):
-        page = await calls.data("GET", path_of("files", prefix=prefix or None, page_size=page_size, **position))
-        files = page["files"]
+    after, has_more = "", True
+    while has_more:
+        files, has_more = await list_after(calls, prefix, after, page_size)
         for file in files:
+            after = file["file_name"]
             yield file
-        if not page.get("more", len(files) == LIST_PAGE):
-            return
-        # Servers before 0.3.0 have no cursor.
-        position = {"after": files[-1]["file_name"]} if "more" in page else {"page": next_page}
 
 
 async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any]:

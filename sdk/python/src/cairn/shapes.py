@@ -15,12 +15,11 @@ class FileEntry(TypedDict):
     """When the first version was stored, in RFC 3339 format. `modified_at` is the time of this version."""
     modified_at: str
     content_type: str | None
-    """Servers before 0.6.0 omit it from listings."""
 
 
 class FileInfo(FileEntry):
-    manifest: NotRequired[str]
-    """The digest of the chunk list, for `if_match`. Servers of 0.1.0 omit it."""
+    manifest: str
+    """The digest of the chunk list, for `if_match`."""
     s3_headers: NotRequired[dict[str, str]]
     """Only from `get_file_info`, for a version that S3 has written: its user metadata, content headers and MD5."""
     chunk_count: int

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple, NoReturn
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, Truncated, WholePart, gathered, pieces_of, whole_part
-from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
-from .if_match import cannot_match, match_header
+from .errors import CairnError, InvalidParameter, NetworkError, PermissionDenied
+from .if_match import condition
 from .limits import (
     DELTA_BREAKS_MAX,
     FAST_PART_SECONDS,
@@ -98,21 +98,18 @@ class AsyncUploadSession:
     @property
     def if_exists(self) -> str:
         """The policy for an existing name: `version` or `fail`."""
-        return str(self._state.get("if_exists", "version"))
+        return str(self._state["if_exists"])
 
     @property
     def names_chunks(self) -> bool:
         """Whether a delta has named stored chunks. An upload that resumes such a session looks up its chunks again."""
-        return bool(self._state.get("names_chunks"))
+        return bool(self._state["names_chunks"])
 
-    def has_content_type(self, content_type: str | None, if_unknown: bool) -> bool:
-        """Servers before 0.6.0 do not report the type."""
-        return bool(self._state["content_type"] == content_type) if "content_type" in self._state else if_unknown
+    def has_content_type(self, content_type: str | None) -> bool:
+        return bool(self._state["content_type"] == content_type)
 
-    def as_copy(self) -> dict[str, Any] | None:
-        """What a new session needs to begin with the bytes of this one. None if the server cannot copy sessions."""
-        if "copied_from" not in self._state:
-            return None
+    def as_copy(self) -> dict[str, Any]:
+        """What a new session needs to begin with the bytes of this one."""
         return {field: self._state[field] for field in ("upload_id", "uploaded_size", "sender")}
 
     def claim(self) -> None:
@@ -164,7 +161,7 @@ class AsyncUploadSession:
             # No checksum confirms the bytes of a delta one by one.
             self._confirmed_bytes = 0
             try:
-                await delta.append(self.upload_id, at, sender, self._state.get("sender"), self._on_progress)
+                await delta.append(self.upload_id, at, sender, self._state["sender"], self._on_progress)
                 self._state = {**self._state, "uploaded_size": self.file_size, "sender": sender}
                 return True
             except CairnError as error:
@@ -191,11 +188,9 @@ class AsyncUploadSession:
 
     async def complete(self, *, if_match: str | None = None) -> str:
         """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
-        if if_match is not None and "if_exists" not in self._state:
-            raise cannot_match()
-        stored = await self._calls.data(
-            "POST", path_of("uploads", self.upload_id, "complete", sender=self._owner), headers=match_header(if_match)
-        )
+        headers = await condition(self._calls, if_match)
+        path = path_of("uploads", self.upload_id, "complete", sender=self._owner)
+        stored = await self._calls.data("POST", path, headers=headers)
         return str(stored["file_id"])
 
     async def abort(self) -> None:
@@ -216,11 +211,11 @@ class AsyncUploadSession:
             whole.rewind()
 
     async def has_beginning_of(self, whole: Part) -> bool:
-        sender, size = self._state.get("sender"), self.uploaded_size
+        sender, size = self._state["sender"], self.uploaded_size
         if sender is None or whole.size < size or await self._compare(whole) != size:
             return False
         await self.refresh()
-        return size == self.uploaded_size and bool(self._state.get("sender") == sender)
+        return size == self.uploaded_size and bool(self._state["sender"] == sender)
 
     async def verify(self, whole: WholePart) -> None:
         """Aborts the upload, and raises `InvalidParameter`, if the server has received other bytes than these."""
@@ -229,8 +224,8 @@ class AsyncUploadSession:
         try:
             if await self._compare(whole) is not None:
                 return
-        except PermissionDenied, FileNotFound:
-            # The server's checksums need the right to read, and a server since 0.2.0.
+        except PermissionDenied:
+            # The server's checksums need the right to read.
             if await self._equals_sent(whole):
                 return
         await self._abort_as_changed()
@@ -307,7 +302,7 @@ class AsyncUploadSession:
 
     async def _catch_up(self, error: CairnError, first: int, end: int) -> None:
         """Fetches the state, because a part without a response may still have been applied, fully or partly."""
-        before, at = self._state.get("sender"), self.uploaded_size
+        before, at = self._state["sender"], self.uploaded_size
         if has_lost_server(error) and error.status is None:
             await self._wait_until_saved()
         await self.refresh()
@@ -335,9 +330,6 @@ class AsyncUploadSession:
 
     def _is_only_sender(self, before: str | None, at: int) -> bool:
         """Whether no other sender has written since the upload was at offset `at` with last sender `before`."""
-        if "sender" not in self._state:
-            # Older servers do not track senders.
-            return True
         sender = self._state["sender"]
         return bool(sender == self._sender.get() or (sender == before and self.uploaded_size <= at))
 
@@ -347,7 +339,7 @@ class AsyncUploadSession:
             self.upload_id,
             offset=self.uploaded_size,
             sender=self._sender.get(),
-            after=self._state.get("sender"),
+            after=self._state["sender"],
         )
 
     async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
@@ -371,9 +363,9 @@ class AsyncUploadSession:
         # Not retried here, because a retry must first fetch the server's offset.
         state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
         sent = self._sent[-1]
-        is_confirmed = state.get("part_crc32") == sent.checksum and self._confirmed_bytes == at
+        is_confirmed = state["part_crc32"] == sent.checksum and self._confirmed_bytes == at
         # The server's own checksum also shows damage on the way.
-        sent.checksum = state.get("part_crc32", sent.checksum)
+        sent.checksum = state["part_crc32"]
         self._confirmed_bytes = state["uploaded_size"] if is_confirmed else 0
         return state
 
@@ -406,7 +398,6 @@ async def create_session(
 async def list_sessions(
     calls: Calls, page: int = 1, page_size: int = SESSIONS_PAGE, *, file_name: str | None = None
 ) -> list[AsyncUploadSession]:
-    """Older servers ignore `file_name`."""
     found = await calls.data("GET", path_of("uploads", page=page, page_size=page_size, file_name=file_name))
     return [AsyncUploadSession(calls, state, new_sender(), calls.config.compression) for state in found["uploads"]]
 

@@ -104,11 +104,9 @@ class Uploads:
             # The last attempt uses a new session, to avoid racing with other processes.
             is_last = resume is False or attempt == RESUMED_UPLOADS_MAX
             try:
-                session = None if is_last else await self._find_resumable(new, whole, is_asked=bool(resume))
-                # The session's sender may be alive. With an older server, the only way to resume is to take the session.
-                copy_of = None if session is None or resume else session.as_copy()
-                if session is None or copy_of is not None:
-                    session = await self._create_session(new, whole.size, copy_of)
+                source = None if is_last else await self._find_resumable(new, whole)
+                # Its sender may be alive, so the upload continues a copy.
+                session = await self._create_session(new, whole.size, None if source is None else source.as_copy())
                 # If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
                 once, delta = delta, None
                 await session.upload_missing(whole, once, on_progress)
@@ -126,7 +124,7 @@ class Uploads:
         session.claim()
         return session
 
-    async def _find_resumable(self, new: NewVersion, whole: WholePart, is_asked: bool) -> AsyncUploadSession | None:
+    async def _find_resumable(self, new: NewVersion, whole: WholePart) -> AsyncUploadSession | None:
         """Returns the interrupted session with the longest prefix of this content."""
         try:
             sessions = await list_sessions(self._calls, file_name=new.name)
@@ -135,8 +133,8 @@ class Uploads:
         alike = [
             session
             for session in sessions
-            if (session.file_name, session.file_size, session.if_exists) == (new.name, whole.size, new.if_exists)
-            and session.has_content_type(new.content_type, if_unknown=is_asked)
+            if (session.file_size, session.if_exists) == (whole.size, new.if_exists)
+            and session.has_content_type(new.content_type)
             and session.uploaded_size > 0
         ]
         for session in sorted(alike, key=lambda each: each.uploaded_size, reverse=True):
@@ -150,7 +148,7 @@ async def _finish(session: AsyncUploadSession, if_match: str | None) -> str:
     try:
         return await session.complete(if_match=if_match)
     except CairnError as error:
-        is_unmatched = if_match is not None and error.error_code in ("failed_precondition", "unimplemented")
+        is_unmatched = if_match is not None and error.error_code == "failed_precondition"
         if is_unmatched or error.error_code == "already_exists":
             with suppress(CairnError):
                 await session.abort()

@@ -19,3 +19,10 @@ def test_delete_leaves_a_deleted_file_unless_it_purges(client, server, purge):
     client.upload(name, b"first")
     client.delete(client.upload(name, b"second"), purge=purge)
     assert (name.encode() in server.request("GET", "/api/v1/deleted-files?prefix=purge/")) != purge
+
+
+def test_a_batch_yields_no_file_that_it_cannot_verify(client, proxy):
+    file_id = client.upload("unverifiable", b"one")
+    proxy.alter = lambda _, body: body.replace(b"ETag:", b"Else:", 1)
+    first, second = client.download_batch([file_id, file_id])
+    assert (first.content, first.error.error_code, second.content) == (b"", "corrupt", b"one")

@@ -4,7 +4,7 @@ from random import Random
 
 import fsspec
 import pytest
-from cairn import CairnError
+from cairn import CairnError, Client, ClientConfig
 
 CONTENT = Random("restrictions").randbytes(600_000)
 
@@ -12,6 +12,7 @@ CHANGES = {
     "delta": lambda client, name, _, tag: client.upload(name, CONTENT, delta=True, if_match=tag),
     "resume": lambda client, name, _, tag: client.upload(name, CONTENT, resume=True, if_match=tag),
     "stream": lambda client, name, _, tag: client.upload(name, iter([b"a"]), size=1, if_match=tag),
+    "copy": lambda client, name, file_id, tag: client.copy(file_id, name, version=1, if_match=tag),
     "delete": lambda client, _, file_id, tag: client.delete(file_id, if_match=tag),
 }
 
@@ -26,16 +27,26 @@ def test_if_match(client, proxy, kind):
             CHANGES[kind](client, name, latest["file_id"], tag)
         return raised.value.error_code
 
+    for release in ("0.9.0", "0.11.0"):
+        proxy.replacements["openapi.json"] = (200, "application/json", b'{"info":{"version":"%b"}}' % release.encode())
+        with pytest.raises(CairnError, match=f"0.12.0.*{release}: upgrade") as raised:
+            CHANGES[kind](client, name, latest["file_id"], latest["manifest"])
+        assert (raised.value.error_code, raised.value.reason) == ("unimplemented", "old_server")
+    proxy.replacements["openapi.json"] = (404, "application/json", b'{"code":1002,"message":""}')
+    assert code_for(latest["manifest"]) == "unimplemented"
     assert code_for(stale["manifest"]) == "failed_precondition"
     assert code_for("") == "invalid_argument"
-    # A server of 0.1.0 has neither field, nor the route for names.
-    proxy.replacements[kind] = (404, "text/plain", b"")
-    proxy.alter = lambda _, body: body.replace(b"manifest", b"MANIFEST").replace(b"if_exists", b"IF_EXISTS")
-    assert code_for(latest["manifest"]) == "unimplemented"
-    proxy.reset()
     assert client.get_file_info(latest["file_id"]) == latest
     assert name not in [session.file_name for session in client.list_upload_sessions()]
     CHANGES[kind](client, name, latest["file_id"], f'W/"{latest["manifest"]}"')
+    assert proxy.paths.count("/api/v1/openapi.json") == 4
+
+
+def test_a_narrow_token_can_check_the_release(options, server):
+    token = server.cairn("token", "create", "--user", "root", "--grant", "narrow=read,write")
+    with Client(ClientConfig(**options | {"token": token})) as client:
+        client.upload("narrow/a", b"a")
+        client.upload("narrow/a", b"b", if_match="*")
 
 
 def test_if_match_with_a_path_or_a_stream_of_unknown_size(client, tmp_path):

@@ -114,11 +114,14 @@ def test_a_sync_succeeds_without_its_record_but_not_with_a_damaged_one(client, t
     assert reason_of(client.sync, damaged, name=name) == "failed_precondition"
 
 
-def test_a_named_sync_needs_a_current_server(client, proxy, tmp_path, name):
+def test_a_named_sync_and_link_options_need_a_current_server(client, proxy, tmp_path, name):
     for response in ((200, "application/proto", b"\x08\x01"), (501, "application/json", b'{"code":"unimplemented"}')):
         proxy.replacements["GetTime"] = response
         client.sync(tmp_path)
         assert reason_of(client.sync, tmp_path, name=name) == "old_server"
+        for link in (lambda: client.link_file("a", inline=True), lambda: client.link_upload_file("a", 1)):
+            proxy.replacements["GetTime"] = response
+            assert reason_of(link) == "old_server"
     proxy.reset()
     for _ in range(2):
         client.sync(tmp_path, name=name)

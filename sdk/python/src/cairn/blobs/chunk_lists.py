@@ -117,7 +117,7 @@ async def looks_unrelated(calls: Calls, content: Part, base: bytes) -> bool:
             field(pb.LIST_CHUNKS_REQUEST_START, at),
             field(pb.LIST_CHUNKS_REQUEST_STRIDE_BYTES, stride),
         )
-        # Servers before 0.5.0 ignore the stride.
+        # A page without a window, as of an empty base, would repeat forever.
         if page.integer(pb.LIST_CHUNKS_RESPONSE_NEXT_START) < at + stride or not local.isdisjoint(rows):
             return False
         at, end = (

@@ -37,7 +37,7 @@ async def try_delta(calls: Calls, content: Part, digest: Digest, base: bytes, ta
 
 async def _plan_blob(calls: Calls, content: Part, base: bytes) -> Plan:
     if content.size >= limits.EDITED_BLOB_BYTES_MIN:
-        # The base may be stored whole, or the server may be too old to list its chunks.
+        # The base may be stored whole.
         with suppress(InvalidParameter, StorageError):
             stored, chunking = await list_stored(calls, base, is_blob=True)
             return (await plan_from_stored(calls, content, base, stored, chunking))[0]

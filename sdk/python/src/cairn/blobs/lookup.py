@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from itertools import batched
 
 from ..calls import Calls
-from ..errors import CairnError, StorageError
+from ..errors import StorageError
 from ..formats import pb
 from ..formats.digest import Digest, decode_digest, encode_digest, hash_of
 from ..formats.protobuf import field
@@ -45,12 +45,7 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
 
 async def is_cache(calls: Calls) -> bool:
     """Whether the server evicts blobs. Only a cache reports when a lease ends."""
-    try:
-        return (await unary(calls, "RetentionService/ExtendLease")).integer(pb.EXTEND_LEASE_RESPONSE_KEPT_UNTIL_MS) != 0
-    except CairnError as error:
-        if error.error_code != "unimplemented":
-            raise
-        return False
+    return (await unary(calls, "RetentionService/ExtendLease")).integer(pb.EXTEND_LEASE_RESPONSE_KEPT_UNTIL_MS) != 0
 
 
 def is_small(digest: Digest) -> bool:

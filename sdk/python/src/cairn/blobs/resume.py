@@ -31,7 +31,7 @@ async def resume_upload(
         except CairnError as error:
             if has_lost_server(error):
                 raise
-            # An older release does not have the method. The upload reports any other problem.
+            # The upload starts again, and reports the problem if it lasts.
             return 0
         furthest = max(furthest, offset)
         return offset

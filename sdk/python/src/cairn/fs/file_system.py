@@ -20,6 +20,7 @@ from ..config import ClientConfig
 from ..connection import connect
 from ..content import Truncated
 from ..direct_upload import NewVersion
+from ..if_match import condition
 from ..errors import CairnError, FileAlreadyExists, FileNotFound, InvalidParameter, referenced_content
 from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES, SHORT_REQUESTS_MAX, SMALL_FILE_BYTES_MAX
 from .bulk_operations import BulkOperations, plan_of
@@ -227,14 +228,13 @@ class CairnFileSystem(BulkOperations):
                 path, body = path_of("files", info["file_id"], "rename"), {"file_name": self._writable_name(new)}
                 run(self._calls.data("POST", path, json_body=body, is_repeatable=False))
                 return
-            except CairnError as error:
-                # A rename never replaces a file, and servers before 0.3.0 have none.
-                if not isinstance(error, FileAlreadyExists) and error.status != 404:
-                    raise
+            except FileAlreadyExists:
+                # A rename never replaces a file.
+                unchanged = run(condition(self._calls, info["manifest"]))
             self.cp_file(old, new)
             # The conditions keep a source that another client has changed since it was copied.
             path = path_of("files", info["file_id"], file_name=self._writable_name(old))
-            run(self._calls.data("DELETE", path, headers={"if-match": f'"{info["manifest"]}"'}, is_repeatable=False))
+            run(self._calls.data("DELETE", path, headers=unchanged, is_repeatable=False))
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         """A path that is missing, or a directory without `recursive`, raises an error after the others are deleted."""
