@@ -10,7 +10,7 @@ import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';
 import { clientsDirectory, installed, run } from './toolchains.js';
 
-describeWith('the Go package cas', 'go', installed('go'), () => {
+describeWith('the Go package cairn', 'go', installed('go'), () => {
   let cwd: string;
   let server: CairnServerProcess;
   let writeToken: string;

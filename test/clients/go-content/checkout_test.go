@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 )
 
 // entries describe a directory as sdk/checkout-cases.json does.
@@ -86,22 +86,22 @@ func runSharedCheckouts(t *testing.T, byOption bool) {
 			continue
 		}
 		t.Run(c.Name, func(t *testing.T) {
-			reader, name := cas.New(writer.files), c.Name
+			reader, name := cairn.NewStore(writer.files), c.Name
 			if c.Lost != "" {
 				name = ""
 			}
 			directory := c.Before.create(t)
-			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded, Export: c.Export}
+			options := cairn.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded, Export: c.Export}
 			if c.Previous != nil {
-				previous := must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{Name: cmp.Or(c.PreviousName, name)}))
+				previous := must(writer.Sync(ctx, c.Previous.create(t), cairn.SyncOptions{Name: cmp.Or(c.PreviousName, name)}))
 				if earlier := t.TempDir(); byOption {
 					options.Previous = previous.Hash
 				} else {
-					check(writer.CheckoutVersion(ctx, previous, earlier, cas.CheckoutOptions{}))
+					check(writer.CheckoutVersion(ctx, previous, earlier, cairn.CheckoutOptions{}))
 					check(os.Rename(earlier+"/.cairn", directory+"/.cairn"))
 				}
 			}
-			syncOptions := cas.SyncOptions{Name: name, Ignore: c.SyncIgnore}
+			syncOptions := cairn.SyncOptions{Name: name, Ignore: c.SyncIgnore}
 			if c.Unread != nil {
 				// A version that was complete never gets unread paths.
 				syncOptions.Name = ""
@@ -112,7 +112,7 @@ func runSharedCheckouts(t *testing.T, byOption bool) {
 				version := must(json.Marshal(map[string]any{"name": name, "tree": tree.Hash[:], "omissions": omissions}))
 				requestAsAdmin(t, "POST", "/cairn.v1.TreeService/SetNamedTree", version)
 			}
-			if lost := cas.Sum([]byte(c.Lost)); c.Lost != "" {
+			if lost := cairn.Sum([]byte(c.Lost)); c.Lost != "" {
 				requestAsAdmin(t, "DELETE", fmt.Sprintf("/blobs/%x", lost.Hash[:]), nil)
 			} else {
 				tree = must(reader.FindTree(ctx, name))
@@ -153,7 +153,7 @@ func TestSharedUploads(t *testing.T) {
 	f, directory := connect(t), cases.Uploads.Directory.create(t)
 	t.Setenv("HOME", directory)
 	for i, lines := range append(cases.Uploads.Refused, cases.Uploads.Accepted...) {
-		_, err := f.Sync(ctx, directory, cas.SyncOptions{Ignore: withPaths(lines, directory)})
+		_, err := f.Sync(ctx, directory, cairn.SyncOptions{Ignore: withPaths(lines, directory)})
 		if (err != nil) != (i < len(cases.Uploads.Refused)) {
 			t.Error(lines, "got the error", err)
 		}
@@ -163,8 +163,8 @@ func TestSharedUploads(t *testing.T) {
 func TestKeepsWhatAFunctionExcluded(t *testing.T) {
 	f, before := connect(t), entries{"a": "644 a", "Gr\xfc\xdfe/b": "644 b"}
 	directory := before.create(t)
-	tree := must(f.Sync(ctx, directory, cas.SyncOptions{Name: "function", Exclude: func(name string) bool { return name != "a" }}))
+	tree := must(f.Sync(ctx, directory, cairn.SyncOptions{Name: "function", Exclude: func(name string) bool { return name != "a" }}))
 	defer requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", []byte(`{"name":"function"}`))
-	check(cas.New(f.files).CheckoutVersion(ctx, tree, directory, cas.CheckoutOptions{Delete: true}))
+	check(cairn.NewStore(f.files).CheckoutVersion(ctx, tree, directory, cairn.CheckoutOptions{Delete: true}))
 	equal(t, entriesOf(directory), before)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
@@ -16,14 +16,14 @@ func TestLostContentIsNotAbsent(t *testing.T) {
 	f := connect(t)
 	for _, size := range []int{10, 2_000_000} {
 		content := noise(t, size)
-		tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cas.SyncOptions{}))
-		hash := cas.Sum(content).Hash
+		tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cairn.SyncOptions{}))
+		hash := cairn.Sum(content).Hash
 		url := fmt.Sprintf("%s/blobs/%x", os.Getenv("CAIRN_SERVER"), hash[:])
 		request := must(http.NewRequest(http.MethodDelete, url, nil))
 		request.SetBasicAuth("root", os.Getenv("CAIRN_PASSWORD"))
 		check(must(http.DefaultClient.Do(request)).Body.Close())
 
-		err := f.Checkout(ctx, tree.Hash, t.TempDir(), cas.CheckoutOptions{})
+		err := f.Checkout(ctx, tree.Hash, t.TempDir(), cairn.CheckoutOptions{})
 		failsWith(t, err, client.ErrStorage)
 		var lost *client.Error
 		equal(t, errors.As(err, &lost) && lost.Reason == client.ReasonContentLost, true)

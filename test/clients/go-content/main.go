@@ -8,19 +8,19 @@ import (
 	"os"
 	"time"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
 func main() {
 	ctx, name, directory := context.Background(), os.Args[2], os.Args[3]
-	store := cas.New(must(client.NewClient(configOf(os.Getenv("CAIRN_SERVER")))))
+	store := cairn.NewStore(must(client.NewClient(configOf(os.Getenv("CAIRN_SERVER")))))
 	if os.Args[1] == "sync" {
-		fmt.Println(must(store.Sync(ctx, directory, cas.SyncOptions{Name: name})).Hash)
+		fmt.Println(must(store.Sync(ctx, directory, cairn.SyncOptions{Name: name})).Hash)
 		return
 	}
 	tree := must(store.FindTree(ctx, name))
-	check(store.Checkout(ctx, tree.Hash, directory, cas.CheckoutOptions{Overwrite: true}))
+	check(store.Checkout(ctx, tree.Hash, directory, cairn.CheckoutOptions{Overwrite: true}))
 	fmt.Println(tree.Hash)
 }
 

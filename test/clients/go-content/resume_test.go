@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
@@ -41,7 +41,7 @@ func TestCutUploadsResume(t *testing.T) {
 	defer server.Close()
 	config := configOf(server.URL)
 	config.RetryCount = 1
-	store, content := cas.New(must(client.NewClient(config))), noise(t, 4_500_000)
+	store, content := cairn.NewStore(must(client.NewClient(config))), noise(t, 4_500_000)
 	digest := must(store.Put(ctx, content))
 	equal(t, passed.Load() < 4_510_000, true)
 	equal(t, must(store.Get(ctx, digest.Hash)), content)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 )
 
 // expectRoundTrips requires at most 20 requests, which bounds the round trips however slow the machine is. It delays
@@ -44,9 +44,9 @@ func TestRoundTripsOfSyncAndCheckout(t *testing.T) {
 		files[fmt.Sprintf("%d/%d", i%4, i)] = string(content[i:][:300<<10])
 	}
 	source, target := directoryOf(t, files), t.TempDir()
-	f.expectRoundTrips(t, "BatchWrite", func() { must(f.Sync(ctx, source, cas.SyncOptions{Name: "far"})) })
+	f.expectRoundTrips(t, "BatchWrite", func() { must(f.Sync(ctx, source, cairn.SyncOptions{Name: "far"})) })
 	f.expectRoundTrips(t, "BatchRead", func() {
-		check(f.CheckoutVersion(ctx, must(f.FindTree(ctx, "far")), target, cas.CheckoutOptions{}))
+		check(f.CheckoutVersion(ctx, must(f.FindTree(ctx, "far")), target, cairn.CheckoutOptions{}))
 	})
 	equal(t, textsOf(target), files)
 }

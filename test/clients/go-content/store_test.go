@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
@@ -25,13 +25,13 @@ func TestBlobsAndRanges(t *testing.T) {
 		equal(t, must(f.Stat(ctx, digest.Hash)), digest)
 		equal(t, string(must(f.Get(ctx, digest.Hash))), string(content))
 		for _, start := range []int64{0, size / 2, size, size + 99999} {
-			part := must(f.GetRange(ctx, digest.Hash, cas.Range{Start: start, Length: 20000}))
+			part := must(f.GetRange(ctx, digest.Hash, cairn.Range{Start: start, Length: 20000}))
 			equal(t, string(part), string(content[min(start, size):min(start+20000, size)]))
 		}
 	}
-	failsWith(t, errorOf(f.Get(ctx, cas.Hash{1})), cas.ErrNotFound)
-	failsWith(t, errorOf(f.Stat(ctx, cas.Hash{1})), cas.ErrNotFound)
-	failsWith(t, errorOf(f.FindTree(ctx, "absent")), cas.ErrNotFound)
+	failsWith(t, errorOf(f.Get(ctx, cairn.Hash{1})), cairn.ErrNotFound)
+	failsWith(t, errorOf(f.Stat(ctx, cairn.Hash{1})), cairn.ErrNotFound)
+	failsWith(t, errorOf(f.FindTree(ctx, "absent")), cairn.ErrNotFound)
 }
 
 func TestBatches(t *testing.T) {
@@ -40,12 +40,12 @@ func TestBatches(t *testing.T) {
 	for i := range 4200 {
 		contents = append(contents, fmt.Append(nil, t.Name(), i))
 	}
-	digests, absent := must(f.PutMany(ctx, contents)), cas.Sum(noise(t, 10))
-	equal(t, must(f.FindMissing(ctx, append(digests, absent, absent))), []cas.Digest{absent})
+	digests, absent := must(f.PutMany(ctx, contents)), cairn.Sum(noise(t, 10))
+	equal(t, must(f.FindMissing(ctx, append(digests, absent, absent))), []cairn.Digest{absent})
 	var got [][]byte
-	for blob, err := range f.GetMany(ctx, append([]cas.Digest{absent}, digests...)) {
+	for blob, err := range f.GetMany(ctx, append([]cairn.Digest{absent}, digests...)) {
 		if blob.Digest == absent {
-			failsWith(t, err, cas.ErrNotFound)
+			failsWith(t, err, cairn.ErrNotFound)
 		} else {
 			got = append(got, must(blob, err).Content)
 		}
@@ -56,10 +56,10 @@ func TestBatches(t *testing.T) {
 
 func TestSmallEditsSendLittle(t *testing.T) {
 	f := connect(t, func(config *client.Config) { config.MaxConnections = 1 })
-	var like cas.Hash
+	var like cairn.Hash
 	for name, upload := range map[string]func([]byte) (read func() []byte){
 		"blob": func(content []byte) func() []byte {
-			like = must(f.PutFrom(ctx, bytes.NewReader(content), cas.PutOptions{Like: like})).Hash
+			like = must(f.PutFrom(ctx, bytes.NewReader(content), cairn.PutOptions{Like: like})).Hash
 			return func() []byte { return must(f.Get(ctx, like)) }
 		},
 		"file": func(content []byte) func() []byte {
@@ -86,7 +86,7 @@ func TestCompressionAndMissingBase(t *testing.T) {
 	for _, count := range []int{600, 12000} {
 		content := bytes.Repeat(noise(t, 100), count)
 		f.traffic.Store(0)
-		digest := must(f.PutFrom(ctx, bytes.NewReader(content), cas.PutOptions{Like: cas.Hash{1}}))
+		digest := must(f.PutFrom(ctx, bytes.NewReader(content), cairn.PutOptions{Like: cairn.Hash{1}}))
 		equal(t, f.traffic.Load() < digest.Size/10, true)
 		equal(t, must(f.Get(ctx, digest.Hash)), content)
 	}
@@ -94,10 +94,10 @@ func TestCompressionAndMissingBase(t *testing.T) {
 
 func TestPutPromotesBlobsOfNamedTrees(t *testing.T) {
 	f, content := connect(t), noise(t, 200_000)
-	tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cas.SyncOptions{Name: "promoted"}))
-	equal(t, collect(f.TreeVersions(ctx, "promoted")), []cas.Tree{tree})
+	tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cairn.SyncOptions{Name: "promoted"}))
+	equal(t, collect(f.TreeVersions(ctx, "promoted")), []cairn.Tree{tree})
 	equal(t, slices.Contains(collect(f.Trees(ctx)), tree), true)
-	digests := []cas.Digest{cas.Sum(content)}
+	digests := []cairn.Digest{cairn.Sum(content)}
 	equal(t, must(f.FindMissing(ctx, digests)), digests)
 	f.traffic.Store(0)
 	must(f.Put(ctx, content))
@@ -115,7 +115,7 @@ func TestCorruptedResponsesAreRefused(t *testing.T) {
 		func(body []byte) []byte { binary.LittleEndian.PutUint64(body, 100); return body },
 	} {
 		f.changeResponses("/blobs/", change)
-		for _, part := range []cas.Range{{}, {Start: 50000, Length: 10}} {
+		for _, part := range []cairn.Range{{}, {Start: 50000, Length: 10}} {
 			var written bytes.Buffer
 			failsWith(t, errorOf(f.GetTo(ctx, hash, &written, part)), client.ErrStorage)
 			equal(t, bytes.HasPrefix(large[part.Start:], written.Bytes()), true)
@@ -123,9 +123,9 @@ func TestCorruptedResponsesAreRefused(t *testing.T) {
 	}
 	for route, content := range map[string][]byte{"/BatchRead": large[:1000], fmt.Sprintf("%x", hash[:]): large} {
 		f.changeResponses(route, flip)
-		tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cas.SyncOptions{}))
+		tree := must(f.Sync(ctx, directoryOf(t, texts{"a": string(content)}), cairn.SyncOptions{}))
 		directory := directoryOf(t, texts{"a": "old"})
-		failsWith(t, f.Checkout(ctx, tree.Hash, directory, cas.CheckoutOptions{Overwrite: true}), client.ErrStorage)
+		failsWith(t, f.Checkout(ctx, tree.Hash, directory, cairn.CheckoutOptions{Overwrite: true}), client.ErrStorage)
 		equal(t, textsOf(directory), texts{"a": "old"})
 	}
 }
@@ -145,35 +145,35 @@ func TestFailoverAndInterruptions(t *testing.T) {
 
 func TestCheckoutDestroysNothingUnasked(t *testing.T) {
 	f, stored := connect(t), texts{"edited": "new", "folder": "new", "linked/a": "new", "plain": "new"}
-	tree := must(f.Sync(ctx, directoryOf(t, stored), cas.SyncOptions{}))
+	tree := must(f.Sync(ctx, directoryOf(t, stored), cairn.SyncOptions{}))
 	want := texts{"edited": "own", "folder/a": "own", "extra/a": "own", "extra/.env": "own"}
 	directory, outside := directoryOf(t, want), directoryOf(t, texts{"a": "outside"})
 	check(os.Symlink(outside, directory+"/linked"))
 	check(os.Symlink(outside, directory+"/extra/link"))
-	checkout := func(options cas.CheckoutOptions, wantErr error) {
+	checkout := func(options cairn.CheckoutOptions, wantErr error) {
 		t.Helper()
 		equal(t, f.Checkout(ctx, tree.Hash, directory, options), wantErr)
 		equal(t, textsOf(directory), want)
 		equal(t, textsOf(outside), texts{"a": "outside"})
 	}
 	want["plain"] = "new"
-	checkout(cas.CheckoutOptions{}, &cas.ConflictError{Paths: []string{"edited", "folder", "linked"}})
+	checkout(cairn.CheckoutOptions{}, &cairn.ConflictError{Paths: []string{"edited", "folder", "linked"}})
 	want["edited"], want["linked/a"] = "new", "new"
-	checkout(cas.CheckoutOptions{Overwrite: true}, &cas.ConflictError{Paths: []string{"folder"}})
-	failsWith(t, errorOf(f.Sync(ctx, directory, cas.SyncOptions{})), client.ErrInvalidParameter)
+	checkout(cairn.CheckoutOptions{Overwrite: true}, &cairn.ConflictError{Paths: []string{"folder"}})
+	failsWith(t, errorOf(f.Sync(ctx, directory, cairn.SyncOptions{})), client.ErrInvalidParameter)
 	stored["extra/.env"] = "own"
 	want = stored
 	only := func(excluded string) func(string) bool { return func(name string) bool { return name == excluded } }
-	checkout(cas.CheckoutOptions{Overwrite: true, Delete: true, Exclude: only("extra/.env")}, nil)
-	checkout(cas.CheckoutOptions{}, nil)
-	equal(t, must(f.Sync(ctx, directory, cas.SyncOptions{Exclude: only("extra")})), tree)
+	checkout(cairn.CheckoutOptions{Overwrite: true, Delete: true, Exclude: only("extra/.env")}, nil)
+	checkout(cairn.CheckoutOptions{}, nil)
+	equal(t, must(f.Sync(ctx, directory, cairn.SyncOptions{Exclude: only("extra")})), tree)
 }
 
 func TestEmptyTree(t *testing.T) {
 	f := connect(t)
-	tree := must(f.Sync(ctx, t.TempDir(), cas.SyncOptions{Name: "empty"}))
-	equal(t, tree.Hash, cas.Sum(nil).Hash)
-	check(f.Checkout(ctx, tree.Hash, t.TempDir(), cas.CheckoutOptions{}))
+	tree := must(f.Sync(ctx, t.TempDir(), cairn.SyncOptions{Name: "empty"}))
+	equal(t, tree.Hash, cairn.Sum(nil).Hash)
+	check(f.Checkout(ctx, tree.Hash, t.TempDir(), cairn.CheckoutOptions{}))
 }
 
 func TestNamesAndIterators(t *testing.T) {
@@ -204,13 +204,13 @@ func TestNamesAndIterators(t *testing.T) {
 
 func TestAccountsAndLinks(t *testing.T) {
 	f, content := connect(t), noise(t, 100)
-	digest, directory := cas.Sum(content), directoryOf(t, texts{"a": string(content)})
+	digest, directory := cairn.Sum(content), directoryOf(t, texts{"a": string(content)})
 	anonymous := connect(t, func(config *client.Config) { config.Username, config.Password = "", "" })
 	reader := connect(t, func(config *client.Config) { config.Username = "ann" })
 	failsWith(t, errorOf(anonymous.Get(ctx, digest.Hash)), client.ErrAuthenticationFailed)
-	failsWith(t, errorOf(anonymous.Sync(ctx, directory, cas.SyncOptions{Name: "a"})), client.ErrAuthenticationFailed)
+	failsWith(t, errorOf(anonymous.Sync(ctx, directory, cairn.SyncOptions{Name: "a"})), client.ErrAuthenticationFailed)
 	failsWith(t, errorOf(reader.Put(ctx, content)), client.ErrPermissionDenied)
-	failsWith(t, errorOf(reader.Sync(ctx, directory, cas.SyncOptions{Name: "a"})), client.ErrPermissionDenied)
+	failsWith(t, errorOf(reader.Sync(ctx, directory, cairn.SyncOptions{Name: "a"})), client.ErrPermissionDenied)
 	fetch := func(method, address string, body []byte) []byte {
 		response := must(http.DefaultClient.Do(must(http.NewRequest(method, address, bytes.NewReader(body)))))
 		defer response.Body.Close()
@@ -221,6 +221,6 @@ func TestAccountsAndLinks(t *testing.T) {
 	equal(t, fetch("GET", must(f.BlobLink(ctx, digest.Hash, time.Hour)).URL, nil), content)
 	must(f.files.Upload(ctx, "linked", content))
 	equal(t, fetch("GET", must(f.FileLink(ctx, "linked", 0, time.Hour)).URL, nil), content)
-	tree := must(f.Sync(ctx, directory, cas.SyncOptions{}))
+	tree := must(f.Sync(ctx, directory, cairn.SyncOptions{}))
 	equal(t, fetch("GET", must(f.TreeLink(ctx, tree.Hash, time.Hour)).URL+"a", nil), content)
 }

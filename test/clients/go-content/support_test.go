@@ -21,7 +21,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cas"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
@@ -29,7 +29,7 @@ var ctx = context.Background()
 
 // fixture is a client behind a proxy that counts the bytes of bodies, and can change responses.
 type fixture struct {
-	*cas.Store
+	*cairn.Store
 	files   *client.Client
 	traffic atomic.Int64
 	change  atomic.Pointer[func(path string, body []byte) []byte]
@@ -66,7 +66,7 @@ func connect(t *testing.T, configure ...func(*client.Config)) *fixture {
 		apply(&config)
 	}
 	f.files = must(client.NewClient(config))
-	f.Store = cas.New(f.files)
+	f.Store = cairn.NewStore(f.files)
 	return f
 }
 

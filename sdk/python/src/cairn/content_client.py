@@ -17,8 +17,8 @@ from .formats.digest import Digest, decode_digest, hash_of, is_digest
 from .formats.protobuf import field
 from .formats.tree_entry import TreeEntry, check_path
 from .links import Link, create_link
-from .server_release import require_current_server
 from .rpc import Listing, paged
+from .server_release import require_current_server
 from .trees.checkout import CheckoutResult, check_out
 from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of

@@ -31,8 +31,6 @@ from cairn.trees.names import NamedTree
 from cairn.trees.omissions import Omissions
 from cairn.upload_session import AsyncUploadSession
 
-from ._aliases import alias_modules
-
 __all__ = [
     "AsyncClient",
     "AsyncUploadSession",
@@ -65,5 +63,3 @@ __all__ = [
     "TreeEntry",
     "UploadSession",
 ]
-
-alias_modules()

@@ -106,5 +106,10 @@ def client(options, proxy):
 
 
 @pytest.fixture
-def fs(options, proxy):
-    return fsspec.filesystem("cairn", **options)
+def storage_options(options):
+    return {"server" if name == "master_addrs" else name: value for name, value in options.items()}
+
+
+@pytest.fixture
+def fs(storage_options, proxy):
+    return fsspec.filesystem("cairn", **storage_options)

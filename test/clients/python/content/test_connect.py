@@ -1,6 +1,7 @@
 """The entry point `cairn`, and the LumeoFS names over it."""
 
 import asyncio
+import importlib
 import json
 import re
 import subprocess
@@ -9,6 +10,7 @@ from pathlib import Path
 from typing import get_args
 
 import cairn
+import fsspec
 import lumeofs
 import pytest
 
@@ -70,15 +72,14 @@ def test_codes_of_files(connected, proxy):
     assert code_of(connected.download, "codes") == "corrupt"
 
 
-def test_lumeofs_has_the_same_modules():
+def test_lumeofs_has_the_same_classes_but_no_modules():
     assert lumeofs.LumeoFSError is cairn.CairnError
-    program = """
-import sys
-from lumeofs.errors import FileNotFound, LumeoFSError
-assert "fsspec" not in sys.modules
-import lumeofs.fs.file_system, lumeofs.trees.reader, cairn
-from lumeofs.fs import CairnFileSystem
-assert lumeofs.fs.file_system.CairnFileSystem is cairn.fs.CairnFileSystem is CairnFileSystem
-assert lumeofs.trees.reader is cairn.trees.reader and FileNotFound is cairn.errors.FileNotFound
-"""
-    subprocess.run([sys.executable, "-c", program], check=True)
+    assert lumeofs.Client is cairn.Client
+    subprocess.run([sys.executable, "-c", "import sys, lumeofs; assert 'fsspec' not in sys.modules"], check=True)
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module("lumeofs.errors")
+
+
+def test_the_file_system_refuses_master_addrs(options):
+    with pytest.raises(cairn.InvalidParameter, match="pass server"):
+        fsspec.filesystem("cairn", **options)

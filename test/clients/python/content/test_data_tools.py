@@ -94,12 +94,14 @@ def test_kept_blocks_give_the_right_bytes(fs, tmp_path, top):
 
 
 @pytest.mark.parametrize("shape", [(200,), (20, 10), (5, 8, 5)])
-def test_zarr_writes_200_chunks(options, proxy, shape):
+def test_zarr_writes_200_chunks(storage_options, proxy, shape):
     url, values = f"cairn://files/arrays/{len(shape)}", np.arange(1, 201).reshape(shape)
     with proxy.at_most(300):
-        array = zarr.create_array(url, shape=shape, chunks=(1,) * len(shape), dtype="i8", storage_options=options)
+        array = zarr.create_array(
+            url, shape=shape, chunks=(1,) * len(shape), dtype="i8", storage_options=storage_options
+        )
         array[:] = values
-    assert (zarr.open_array(url, mode="r", storage_options=options)[:] == values).all()
+    assert (zarr.open_array(url, mode="r", storage_options=storage_options)[:] == values).all()
 
 
 def test_a_burst_of_writes_keeps_the_hierarchy(fs, monkeypatch):
@@ -161,9 +163,11 @@ def test_put_needs_no_temporary_space(fs, tmp_path):
     assert list(fs.cat("files/checkpoint/*").values()) == [data] * 3
 
 
-def test_put_of_a_caller_that_may_only_write_accepts_a_file_that_is_touched(server, fs, options, proxy, tmp_path):
+def test_put_of_a_caller_that_may_only_write_accepts_a_file_that_is_touched(
+    server, fs, storage_options, proxy, tmp_path
+):
     token = server.cairn("token", "create", "--user", "root", "--allow", "write")
-    writer, source = fsspec.filesystem("cairn", **options | {"token": token}), tmp_path / "weights"
+    writer, source = fsspec.filesystem("cairn", **storage_options | {"token": token}), tmp_path / "weights"
     data = Random("touched").randbytes(20 * MIB)
     source.write_bytes(data)
     proxy.delay = lambda path: source.touch()
@@ -212,8 +216,8 @@ def test_open_names_the_directory_that_is_full(fs):
 
 
 @pytest.mark.parametrize("top", ["files", "trees"])
-def test_ranges_without_proofs(options, proxy, tmp_path, top):
-    fs, data = fsspec.filesystem("cairn", verify_ranges=False, **options), Random("plain").randbytes(200_000)
+def test_ranges_without_proofs(storage_options, proxy, tmp_path, top):
+    fs, data = fsspec.filesystem("cairn", verify_ranges=False, **storage_options), Random("plain").randbytes(200_000)
     path = f"{store(fs, top, 'plain', write(tmp_path, {'a': data}))}/a"
     assert fs.cat_file(path, 100_000, 100_010) == data[100_000:100_010]
     proxy.reset()

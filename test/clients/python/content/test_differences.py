@@ -22,9 +22,9 @@ def create_token(server, operations, seconds=0):
     return server.call("AccountService/CreateScopedToken", {"grants": grants, "expiresIn": seconds})["accessToken"]
 
 
-def test_put_needs_read(server, options, proxy, tmp_path):
+def test_put_needs_read(server, storage_options, proxy, tmp_path):
     (tmp_path / "a").write_bytes(b"a")
-    fs = fsspec.filesystem("cairn", **options | {"token": create_token(server, ["WRITE"])})
+    fs = fsspec.filesystem("cairn", **storage_options | {"token": create_token(server, ["WRITE"])})
     fs.pipe("files/differences/piped", b"a")
     with pytest.raises(PermissionError) as raised:
         fs.put(str(tmp_path / "a"), "files/differences/put")

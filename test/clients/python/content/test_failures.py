@@ -10,17 +10,19 @@ import lumeofs
 import pandas as pd
 import pytest
 import zarr
+from cairn.limits import PART_BYTES
 
 pytestmark = pytest.mark.filterwarnings("error:cairn")
 
 
-def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
-    for store, settings in [(tmp_path, None), ("cairn://files/array", options)]:
+def test_zarr_does_not_read_a_loss_as_zeros(fs, server, storage_options, tmp_path):
+    for store, settings in [(tmp_path, None), ("cairn://files/array", storage_options)]:
         array = zarr.create_array(store, shape=3, chunks=(1,), dtype="i8", storage_options=settings, overwrite=True)
         array[:] = [101, 0, 103]
     fs.client.sync(tmp_path, name="array")
     arrays = [
-        zarr.open_array(f"cairn://{p}", mode="r", storage_options=options) for p in ("files/array", "trees/array@1")
+        zarr.open_array(f"cairn://{p}", mode="r", storage_options=storage_options)
+        for p in ("files/array", "trees/array@1")
     ]
     assert [list(array[:]) for array in arrays] == 2 * [[101, 0, 103]]
     server.remove_blob(fs.info("trees/array/c/2")["digest"])
@@ -39,14 +41,14 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
     assert not fs.exists("trees/array@1/c/0")
 
 
-def test_zarr_does_not_read_a_skipped_chunk_as_zeros(fs, server, options, tmp_path):
+def test_zarr_does_not_read_a_skipped_chunk_as_zeros(fs, server, storage_options, tmp_path):
     zarr.create_array(tmp_path, shape=3, chunks=(1,), dtype="i8")[:] = [101, 0, 0]
     (tmp_path / "link").symlink_to("c")
     root = b64encode(fs.client.sync(tmp_path).hash).decode()
     for name, paths in [("skipped", ["c/2"]), ("full", ["x" * 1000] * 16), ("truncated", ["x", ""])]:
         omissions = {"paths": paths, "incomplete": True}
         server.call("TreeService/SetNamedTree", {"name": name, "tree": root, "omissions": omissions})
-    array = zarr.open_array("cairn://trees/skipped", mode="r", storage_options=options)
+    array = zarr.open_array("cairn://trees/skipped", mode="r", storage_options=storage_options)
     assert list(array[:2]) == [101, 0]
     with pytest.raises(OSError, match="incomplete"):
         array[2]
@@ -104,30 +106,30 @@ def test_failed_csv_is_not_published(fs, mode, compression):
 
 
 @pytest.mark.parametrize("suffix", ["csv", "csv.gz", "zip"])
-def test_failed_csv_at_a_url_is_not_published(options, suffix):
+def test_failed_csv_at_a_url_is_not_published(storage_options, suffix):
     url = f"cairn://files/csv/url.{suffix}"
 
     def write(words):
-        pd.DataFrame({"word": words}).to_csv(url, encoding="ascii", chunksize=1, storage_options=options)
+        pd.DataFrame({"word": words}).to_csv(url, encoding="ascii", chunksize=1, storage_options=storage_options)
 
     write(["old"])
     with pytest.raises(UnicodeEncodeError):
         write(["new", "é"])
-    assert list(pd.read_csv(url, storage_options=options)["word"]) == ["old"]
+    assert list(pd.read_csv(url, storage_options=storage_options)["word"]) == ["old"]
 
 
 @pytest.mark.parametrize("compression", [None, "gzip"])
-def test_interrupted_block_is_not_published(fs, options, compression):
+def test_interrupted_block_is_not_published(fs, storage_options, compression):
     path = f"files/interrupted/{compression}"
-    with pytest.raises(KeyboardInterrupt), fsspec.open(f"cairn://{path}", "w", compression, **options) as file:
+    with pytest.raises(KeyboardInterrupt), fsspec.open(f"cairn://{path}", "w", compression, **storage_options) as file:
         file.write("half")
         raise KeyboardInterrupt
     assert not fs.exists(path)
 
 
-def test_file_opened_by_an_exception_handler_is_published(fs, options):
+def test_file_opened_by_an_exception_handler_is_published(fs, storage_options):
     def write(name, error=None):
-        with fsspec.open(f"cairn://files/handler/{name}", "w", **options) as file:
+        with fsspec.open(f"cairn://files/handler/{name}", "w", **storage_options) as file:
             file.write("report")
             if error is not None:
                 raise error
@@ -165,21 +167,24 @@ def test_file_closed_by_a_handler_is_stored_or_fails(fs):
     assert fs.find("files/closed") == ["files/closed/ended"]
 
 
-def test_exception_caught_inside_the_block_publishes_the_part(fs, options):
-    with fsspec.open("cairn://files/caught", "w", encoding="ascii", **options) as file, suppress(UnicodeEncodeError):
+def test_exception_caught_inside_the_block_publishes_the_part(fs, storage_options):
+    with (
+        fsspec.open("cairn://files/caught", "w", encoding="ascii", **storage_options) as file,
+        suppress(UnicodeEncodeError),
+    ):
         file.write("part")
         file.write("é")
     assert fs.cat("files/caught") == b"part"
 
 
-def test_failed_spool_is_not_published(fs, options, monkeypatch, tmp_path):
+def test_failed_spool_is_not_published(fs, storage_options, monkeypatch, tmp_path):
     with (
         pytest.raises(OSError),
-        fsspec.open("cairn://files/spool", "wb", **options) as file,
+        fsspec.open("cairn://files/spool", "wb", **storage_options) as file,
         monkeypatch.context() as patch,
     ):
         patch.setattr("tempfile.tempdir", str(tmp_path / "absent"))
-        file.write(bytes(lumeofs.limits.PART_BYTES + file.blocksize))
+        file.write(bytes(PART_BYTES + file.blocksize))
     assert not fs.exists("files/spool")
 
 
@@ -225,27 +230,27 @@ def test_rm_reports_what_it_did_not_delete(fs):
     assert fs.find("files/rm") == ["files/rm/d/c"]
 
 
-def test_versions(fs, options):
+def test_versions(fs, storage_options):
     path = "files/versions.csv"
     for content in (b"first", b"the second"):
         fs.pipe(path, content)
     with fs.open(path, "r", version_id="1") as file:
         assert (file.read(), fs.cat(path, version=1), fs.info(path, version=1)["size"]) == ("first", b"first", 5)
-    assert list(pd.read_csv(f"cairn://{path}", storage_options=options | {"version": 1})) == ["first"]
+    assert list(pd.read_csv(f"cairn://{path}", storage_options=storage_options | {"version": 1})) == ["first"]
     with pytest.raises(FileNotFoundError):
         fs.cat_file(path, version=3)
     for other, mode, version in [(path, "rb", 0), (path, "wb", 1), ("trees/a/b", "rb", 1)]:
         with pytest.raises(ValueError):
             fs.open(other, mode, version=version)
     with pytest.raises(PermissionError):
-        fsspec.filesystem("cairn", version=1, **options).rm(path)
+        fsspec.filesystem("cairn", version=1, **storage_options).rm(path)
     fs.cp(path, path, version=1)
     assert fs.cat(path) == b"first"
 
 
-def test_unknown_options_get_a_warning(fs, options):
+def test_unknown_options_get_a_warning(fs, storage_options):
     with pytest.warns(UserWarning, match="'endpoint'"):
-        fsspec.filesystem("cairn", endpoint="other", **options)
+        fsspec.filesystem("cairn", endpoint="other", **storage_options)
     with pytest.warns(UserWarning, match="'revision'"):
         fs.open("files/warned", "wb", revision=1).close()
 

@@ -24,8 +24,8 @@ class TestAbstractSuite(
     abstract.AbstractPipeTests,
 ):
     @pytest.fixture
-    def fs(self, server, options):
-        return fsspec.filesystem("cairn", **options | {"master_addrs": server.url})
+    def fs(self, server, storage_options):
+        return fsspec.filesystem("cairn", **storage_options | {"server": server.url})
 
     @pytest.fixture
     def fs_path(self):
@@ -168,8 +168,8 @@ def test_listing_is_complete_and_has_only_paths(fs, monkeypatch):
     assert fs.find("files/odd") == fs.ls("files/odd", detail=False) == [f"files/{name}" for name in names]
 
 
-def test_errors_do_not_look_like_missing_files(options, proxy):
-    fs = fsspec.filesystem("cairn", **options | {"token": None})
+def test_errors_do_not_look_like_missing_files(storage_options, proxy):
+    fs = fsspec.filesystem("cairn", **storage_options | {"token": None})
     for call, path in [(fs.exists, "files/a"), (fs.isfile, "files/a"), (fs.glob, "files/*")]:
         with pytest.raises(PermissionError):
             call(path)

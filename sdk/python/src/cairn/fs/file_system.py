@@ -20,8 +20,8 @@ from ..config import ClientConfig
 from ..connection import connect
 from ..content import Truncated
 from ..direct_upload import NewVersion
+from ..errors import FileAlreadyExists, FileNotFound, InvalidParameter, referenced_content
 from ..if_match import condition
-from ..errors import CairnError, FileAlreadyExists, FileNotFound, InvalidParameter, referenced_content
 from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES, SHORT_REQUESTS_MAX, SMALL_FILE_BYTES_MAX
 from .bulk_operations import BulkOperations, plan_of
 from .catalog import Catalog
@@ -38,15 +38,17 @@ class CairnFileSystem(BulkOperations):
     """
     `cairn://files/NAME` is a file, and `cairn://trees/TREE/PATH` is read-only.
 
-    `server`, or `master_addrs`, and the further options are those of `connect`. With `version`, it reads that version
+    `server` is the `url` of `connect`, whose options apply too. With `version`, it reads that version
     of each file, and is read-only. All reads are verified, unless `verify_ranges=False` exempts partial ones.
     """
 
     protocol = "cairn"
 
-    def __init__(self, master_addrs: str | Sequence[str] | None = None, **options: Any) -> None:
+    def __init__(self, server: str | Sequence[str] | None = None, **options: Any) -> None:
+        if "master_addrs" in options:
+            raise wrong_argument("master_addrs", "is not a storage option: pass server")
         settings = {name: options.pop(name) for name in ClientConfig.__dataclass_fields__ if name in options}
-        server = master_addrs or options.pop("server", None) or os.environ.get("CAIRN_SERVER")
+        server = server or os.environ.get("CAIRN_SERVER")
         self._version = pop_version(options)
         verifies_ranges = options.pop("verify_ranges", True)
         if not isinstance(verifies_ranges, bool):
