@@ -261,8 +261,8 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 // verify aborts the upload if the server has received other bytes than these.
 func (s *UploadSession) verify(whole section) error {
 	_, matches, err := s.compare(whole)
-	// The checksums need the right to read.
-	if errors.Is(err, ErrPermissionDenied) {
+	// The checksums need the right to read. The server may hide the session from a caller without it.
+	if errors.Is(err, ErrPermissionDenied) || errors.Is(err, ErrFileNotFound) {
 		matches, err = s.equalsSent(whole)
 	}
 	if matches || err != nil {

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, Truncated, WholePart, gathered, pieces_of, whole_part
-from .errors import CairnError, InvalidParameter, NetworkError, PermissionDenied
+from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import condition
 from .limits import (
     DELTA_BREAKS_MAX,
@@ -224,8 +224,8 @@ class AsyncUploadSession:
         try:
             if await self._compare(whole) is not None:
                 return
-        except PermissionDenied:
-            # The server's checksums need the right to read.
+        except PermissionDenied, FileNotFound:
+            # The server's checksums need the right to read. It may hide the session from a caller without it.
             if await self._equals_sent(whole):
                 return
         await self._abort_as_changed()

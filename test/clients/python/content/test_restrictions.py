@@ -43,7 +43,7 @@ def test_if_match(client, proxy, kind):
 
 
 def test_a_narrow_token_can_check_the_release(options, server):
-    token = server.cairn("token", "create", "--user", "root", "--grant", "narrow=read,write")
+    token = server.cairn("token", "create", "--user", "root", "--namespace", "narrow", "--allow", "read,write")
     with Client(ClientConfig(**options | {"token": token})) as client:
         client.upload("narrow/a", b"a")
         client.upload("narrow/a", b"b", if_match="*")
