@@ -6,7 +6,6 @@ import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { Pin } from '../client/services/retention-client.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
-import { defaultListing } from './command/default-listing.js';
 import { deleteAll } from './command/delete-all.js';
 import { addCommand } from './command/help.js';
 import { treeOf } from './command/tree-argument.js';
@@ -51,7 +50,7 @@ export function addPinCommand(program: Command): void {
     .argument('[name]', 'only pins with this name')
     .action(
       withRetention(async (retention, context, name: string | undefined) => {
-        for await (const each of defaultListing(pin, name, (only) => retention.pins(only, context))) {
+        for await (const each of retention.pins(name, context)) {
           show(context, each);
           await context.output.ready();
         }

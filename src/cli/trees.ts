@@ -15,7 +15,6 @@ import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-c
 import { changingVersions, type PathChange } from '../format/tree/path-history.js';
 import { checkTreeName, parseRemovedReference } from '../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
-import { defaultListing } from './command/default-listing.js';
 import { deleteAll, refuseSeveralVersions } from './command/delete-all.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
@@ -52,9 +51,7 @@ export function addTreesCommand(program: Command): void {
     .action(
       withNames(async (names, context, name: string | undefined, flags: WriterFlags) => {
         const { signal, output } = context;
-        const list = (only?: string) =>
-          only === undefined ? names.list({ signal }) : names.versions(only, { signal });
-        for await (const tree of defaultListing(trees, name, list)) {
+        for await (const tree of name === undefined ? names.list({ signal }) : names.versions(name, { signal })) {
           show(context, tree, flags);
           await output.ready();
         }

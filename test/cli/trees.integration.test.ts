@@ -48,10 +48,10 @@ it('lists names and versions', async () => {
   expect((await run('trees', 'other')).code).toBe(exitCodes.notFound);
 });
 
-it('takes "list" for "ls", unless a tree has that name', async () => {
-  expect(await printed('trees', 'list')).toBe(await printed('trees'));
+it('takes "list" for "ls", even if a tree has that name', async () => {
   const version = await printed('trees', 'set', 'list', 'docs');
-  expect(await printed('trees', 'list')).toBe(version);
+  expect(await printed('trees', 'list')).toBe(await printed('trees'));
+  expect(await printed('trees', 'ls', 'list')).toBe(version);
   await printed('trees', 'rm', 'list');
 });
 
