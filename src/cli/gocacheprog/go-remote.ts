@@ -94,23 +94,15 @@ export class GoRemote {
     const { signal } = deadline;
     const cancel = this.deps.clock.after(commandLimits.goDownloadMillisecondsMax, () => deadline.abort());
     const headers = this.#downloader.link.compressesResponses ? { 'accept-encoding': 'zstd' } : {};
-    const request = (method: 'GET' | 'HEAD', key: string) =>
-      call(this.#downloader, { method, path: this.#pathOf(key), headers, isIdempotent: true, signal });
     let body: HttpResponse['body'] | undefined;
     const read = async (key: string) => {
-      body = (await request('GET', key)).body;
+      body = (
+        await call(this.#downloader, { method: 'GET', path: this.#pathOf(key), headers, isIdempotent: true, signal })
+      ).body;
       return piecesOf(body, signal);
     };
-    // The key of 0.3.0 is probed concurrently, so a miss takes one round trip. Hit rates do not count a HEAD.
-    const oldKeyProbe = request('HEAD', actionId).then((response) => void response.body.resume());
-    oldKeyProbe.catch(() => {});
     try {
-      const value = await read(goEntryKey(actionId)).catch(async (error: unknown) => {
-        if (errorCode(error) !== 'not_found') throw error;
-        await oldKeyProbe;
-        return read(actionId);
-      });
-      const { entry, output } = await decodeEntry(value);
+      const { entry, output } = await decodeEntry(await read(goEntryKey(actionId)));
       const stored = await this.deps.directory.put(
         actionId,
         entry,

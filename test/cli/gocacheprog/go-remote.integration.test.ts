@@ -16,7 +16,7 @@ import { freshDirectory, sha256, startServer } from './go-command.js';
 
 const [slow, quick] = ['a'.repeat(64), 'b'.repeat(64)];
 
-const oldValue = (output: Buffer) => Buffer.concat([sha256(output), Buffer.alloc(8), output]);
+const inlineEntry = (output: Buffer) => Buffer.concat([sha256(output), Buffer.alloc(8), output]);
 
 function open(url: string, namespace = 'go', options: ConnectOptions = {}) {
   const warnings: string[] = [];
@@ -48,7 +48,7 @@ async function openFake(listener: RequestListener) {
 
 const start = (stall: (response: ServerResponse) => void) =>
   openFake(({ url }, response) =>
-    url!.includes(slow) ? stall(response) : response.end(oldValue(Buffer.from('output'))),
+    url!.includes(slow) ? stall(response) : response.end(inlineEntry(Buffer.from('output'))),
   );
 
 it.each(['auto', 'never'] as const)('applies the compression %s to both directions', async (compression) => {
@@ -94,24 +94,13 @@ it('stores equal outputs once, and takes an entry without its output for a miss'
   expect(await second.remote.download(quick)).toMatchObject({ size: output.length, createdAt: 2 });
 });
 
-it('reads the key of 0.3.0 until it has a newer entry, and leaves it unchanged', async () => {
-  const url = await startServer();
-  const [path, body] = [`${url}/cache/go/${quick}`, oldValue(randomBytes(3_000_000))];
-  await fetch(path, { method: 'PUT', body });
-  const { remote, upload } = open(url);
-  expect(await remote.download(quick)).toMatchObject({ size: 3_000_000 });
-  await upload(quick, randomBytes(5));
-  expect(await remote.download(quick)).toMatchObject({ size: 5 });
-  expect(body.equals(Buffer.from(await (await fetch(path)).arrayBuffer()))).toBe(true);
-});
-
-it('needs one round trip for a miss', async () => {
-  const waiting: ServerResponse[] = [];
-  const { remote } = await openFake((_, response) => {
-    if (waiting.push(response) === 2) for (const each of waiting) each.writeHead(404).end();
+it('needs one request for a miss', async () => {
+  const methods: unknown[] = [];
+  const { remote } = await openFake(({ method }, response) => {
+    methods.push(method);
+    response.writeHead(404).end();
   });
-  expect(await remote.download(quick)).toBeUndefined();
-  expect(waiting.map(({ req }) => req.method).sort()).toEqual(['GET', 'HEAD']);
+  expect([await remote.download(quick), methods]).toEqual([undefined, ['GET']]);
 });
 
 it('continues to upload after a write-once namespace has refused a key', async () => {
