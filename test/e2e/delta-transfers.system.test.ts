@@ -79,7 +79,7 @@ describe('sync', () => {
     const tree = (await one.run('sync d')).stdout.trim();
     await one.write(second);
     const again = await one.run('sync d');
-    expect(again.stderr).toMatch(/\(1\.9 MiB: [\d.]+ KiB sent, 1\.9 MiB saved\)/);
+    expect(again.stderr).toMatch(/\(1\.9 MiB: [\d.]+ KiB sent, 1\.9 MiB of traffic saved\)/);
     const two = await machine();
     await two.run(`checkout ${tree} d`);
     await two.write(spliced(first, 5, 'two'));

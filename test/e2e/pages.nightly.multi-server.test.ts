@@ -191,7 +191,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     const printed = await type(commands.slice(0, -1));
     // The file is random, so its digest and its chunks vary, as the times do. The units of the sizes remain.
     const withoutVarying = (text: string) =>
-      text.replace(/(?<=blake3:)\w{64}|[\d.]+(?= (s,|KiB sent|MiB saved))|(?<=\t)9[5-7]\.\d/g, '…');
+      text.replace(/(?<=blake3:)\w{64}|[\d.]+(?= (s,|KiB sent|MiB of traffic saved))|(?<=\t)9[5-7]\.\d/g, '…');
     // On a busy machine, the sharing takes longer than the last command sleeps.
     await expect
       .poll(async () => withoutVarying(printed + (await type(commands.slice(-1)))))

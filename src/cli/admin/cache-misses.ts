@@ -82,7 +82,7 @@ export function formatPercent(part: number, whole = 1): string {
 
 export function showStats({ output, json, log }: CommandContext, all: readonly CacheNamespace[]): void {
   const namespaces = all.filter(({ hidesLookups }) => !hidesLookups);
-  const otherCauses = ['deleted', 'never_stored', 'unknown'] as const;
+  const otherCauses = ['refused', 'deleted', 'never_stored', 'unknown'] as const;
   const otherTitles = otherCauses.map((cause) => cause.replace('_', ' ').toUpperCase());
   const header = ['HITS', 'MISSES', 'EVICTION', 'QUOTA', ...otherTitles, 'AS FALLBACK'];
   const line = (cells: readonly (string | number)[], name: string) =>
@@ -103,15 +103,7 @@ export function showStats({ output, json, log }: CommandContext, all: readonly C
       `${formatPath(name)} is left out, because you may read only a part of it: an inner namespace has its own counts once it has a quota or a fallback`,
     );
   }
-  if (json) return;
-  // Scripts rely on the columns.
-  for (const { name, misses, missCauses } of namespaces.filter((each) => each.missCauses.refused > 0)) {
-    const share = formatPercent(missCauses.refused, misses);
-    log(
-      `${formatPath(name)}: in ${share} of the misses, the server had refused the upload; \`cairn cache why\` names the limit`,
-    );
-  }
-  if (hasManyUnknown(namespaces)) {
+  if (!json && hasManyUnknown(namespaces)) {
     log(
       'UNKNOWN: these keys were never stored, or were evicted. The server cannot tell which for a week after a crash or an upgrade, after more evictions than it remembers, or if several servers share the store',
     );

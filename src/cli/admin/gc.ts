@@ -21,7 +21,7 @@ export function addGcCommand(program: Command): void {
     details: [
       'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay.',
       'Then compresses all blobs and stores large ones as shared chunks, however recently they were used, and frees the dead space of the log. The server also does all this in the background, more slowly, and except in a cache only for cold blobs.',
-      'The deleted size is that before compression and chunk sharing. A terminal also shows how much less space the blobs take afterwards, unless they are in a bucket or work was left undone. That figure omits the dead space of earlier deletes.',
+      'The deleted size is that before compression and chunk sharing. It also shows how much less space the blobs take afterwards, unless they are in a bucket or work was left undone. That figure omits the dead space of earlier deletes.',
     ],
     examples: ['cairn gc'],
   })
@@ -69,12 +69,11 @@ async function gc({ client, signal, json, output, log }: CommandContext, flags: 
   };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect(options)) collected = step;
-  // Scripts rely on the fields and on the lines, so only a terminal gets the freed space.
-  if (json) return output.line(JSON.stringify(collected, (key, value) => (key === 'freedBytes' ? undefined : value)));
+  if (json) return output.line(JSON.stringify(collected));
   const { blobs, bytes, space, erased, remains = [] } = collected;
   if (evictUnclassified) output.line('a cache may now evict the blobs of Cairn 0.2.0, once their leases have expired');
   output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
-  if (output.isTerminal && space?.freedBytes !== undefined && (blobs > 0 || space.freedBytes > 0)) {
+  if (space?.freedBytes !== undefined && (blobs > 0 || space.freedBytes > 0)) {
     const { freedBytes, storedBytes } = space;
     const change = `took ${formatBytes(storedBytes + freedBytes)}, and now take ${formatBytes(storedBytes)}`;
     output.line(`freed ${formatBytes(freedBytes)}: the ${storedNoun(space)} ${change}`);

@@ -16,8 +16,6 @@ export class TransferMeter {
   constructor(
     private readonly client: { traffic(): Traffic },
     private readonly direction: 'sent' | 'received',
-    /** Where the command prints its summary. */
-    private readonly stream: { readonly isTTY?: boolean } = process.stderr,
   ) {
     this.#before = client.traffic();
   }
@@ -40,15 +38,11 @@ export class TransferMeter {
     return this.#movedBytes < 0.9 * contentBytes;
   }
 
-  /**
-   * `95.4 MiB`, or `95.4 MiB: 31.2 KiB sent, 95.3 MiB of traffic saved`. Only a terminal gets the words "of traffic",
-   * because programs parse the released form.
-   */
+  /** `95.4 MiB`, or `95.4 MiB: 31.2 KiB sent, 95.3 MiB of traffic saved`. */
   describe(contentBytes: number): string {
     if (!this.hasSaved(contentBytes)) return formatBytes(contentBytes);
     const [moved, saved] = [this.#movedBytes, contentBytes - this.#movedBytes].map(formatBytes);
-    const what = this.stream.isTTY ? ' of traffic' : '';
-    return `${formatBytes(contentBytes)}: ${moved} ${this.direction}, ${saved}${what} saved`;
+    return `${formatBytes(contentBytes)}: ${moved} ${this.direction}, ${saved} of traffic saved`;
   }
 
   get #movedBytes(): number {

@@ -218,7 +218,7 @@ it('explains and deletes keys as the tools print them, and audits a removal that
         expect(await get(path)).toBe(404);
         expect(JSON.parse(await ok('cache', 'why', namespace, key, '--json'))).toMatchObject({ missCause: 'deleted' });
       }
-      expect(await ok('cache', 'stats')).toMatch(/^ +0 +1 +0% +0% +100% +0% +0% +0 {2}bazel\/main$/m);
+      expect(await ok('cache', 'stats')).toMatch(/^ +0 +1 +0% +0% +0% +100% +0% +0% +0 {2}bazel\/main$/m);
       expect(await ok('cache', 'ls')).toMatch(/^0\t0 B\t0%\tbazel\/main$.*^0\t5 B\t-\t\(no key\)$/ms);
       expect(await ok('du')).toMatch(/^5 B\t5 B\tkeyless\t/m);
       expect((await run('cache', 'why', 'web/main', hex)).stderr).toContain('must start with its gateway');
@@ -253,8 +253,7 @@ it('names the limit that has refused an upload, and says what else a miss may me
   expect((await run(root, 'why', 'http/web/main', 'huge')).stdout).toMatch(/^limit .*--max-blob-size, now 512.0 KiB$/m);
   expect((await run(root, 'why', 'http/web', 'stored')).stderr).toContain('the whole path after /cache/');
   const { stdout, stderr } = await run(root, 'stats');
-  expect(stdout).toMatch(/QUOTA +DELETED.*\n +1 +3 +0% +33% +0% +0% +33% +0 {2}http\/web$/m);
-  expect(stderr).toContain('http/web: in 33% of the misses, the server had refused the upload');
+  expect(stdout).toMatch(/QUOTA +REFUSED +DELETED.*\n +1 +3 +0% +33% +33% +0% +0% +33% +0 {2}http\/web$/m);
   expect(stderr).toMatch(/UNKNOWN: .* after a crash/);
 
   const grants = [{ namespace: 'web/main', operations: ['read' as const] }];

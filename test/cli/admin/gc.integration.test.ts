@@ -47,6 +47,7 @@ it('requires --trust-metadata after the metadata was replaced', async () => {
   expect(await stored()).toBeGreaterThan(2);
   const { code, stdout } = await run(['gc', '--trust-metadata', '--json']);
   expect(code).toBe(exitCodes.ok);
+  expect(JSON.parse(stdout).space).toHaveProperty('freedBytes');
   expect(JSON.parse(stdout).bytes).toBeGreaterThan(3 << 20);
   expect(await stored()).toBe(1);
 });
