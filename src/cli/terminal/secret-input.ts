@@ -1,27 +1,16 @@
 // Prompts for account names and passwords, without echoing secrets. Secrets may also come from standard input, but
 // never from the command line, which other processes can read.
 
-import { StringDecoder } from 'node:string_decoder';
+import { createInterface } from 'node:readline';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { exitCodes } from './exit-codes.js';
 import { readLines, standardInput, type TextInput } from './read-lines.js';
 
-/** The subset of standard input that is used here. */
-export interface SecretInput {
-  readonly isTTY?: boolean;
-  setRawMode?(raw: boolean): unknown;
-  on(event: 'data', listener: (bytes: Uint8Array) => void): unknown;
-  on(event: 'end', listener: () => void): unknown;
-  off(event: 'data' | 'end', listener: (bytes: Uint8Array) => void): unknown;
-  resume(): unknown;
-  pause(): unknown;
-}
-
 export interface SecretTerminal {
-  readonly input: SecretInput;
+  readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean };
   /** Receives the prompts. */
-  readonly output: { write(text: string): unknown };
+  readonly output: NodeJS.WritableStream;
   /** Called for Ctrl-C. */
   interrupt(): void;
 }
@@ -93,51 +82,26 @@ async function readTyped(
   { input, output, interrupt }: SecretTerminal,
   { isShown }: { readonly isShown: boolean },
 ): Promise<string> {
-  const show = (text: string) => isShown && output.write(text);
-  // Disable echo before the prompt, in case input arrives immediately.
-  input.setRawMode?.(true);
-  output.write(prompt);
-  let release = () => {};
-  try {
-    return await new Promise((resolve, reject) => {
-      const decoder = new StringDecoder();
-      let typed: string[] = [];
-      const end = () => resolve(typed.join(''));
-      const take = (bytes: Uint8Array) => {
-        for (const letter of decoder.write(Buffer.from(bytes))) {
-          if (letter === '\n' || letter === '\r' || letter === endOfInput) return end();
-          if (letter === ctrlC) return interrupt();
-          if (letter === backspace || letter === '\b') {
-            if (typed.length > 0) show('\b \b');
-            typed = typed.slice(0, -1);
-          } else {
-            typed.push(letter);
-            show(letter);
-          }
-        }
-        if (typed.length > protocolLimits.passwordCharactersMax) reject(tooLong());
-      };
-      input.on('end', end);
-      input.on('data', take);
-      release = () => {
-        input.off('end', end);
-        input.off('data', take);
-      };
-      input.resume();
-    });
-  } finally {
-    release();
-    input.setRawMode?.(false);
-    input.pause();
-    output.write('\n');
-  }
+  // This disables the terminal's echo, before the prompt in case input arrives immediately. Without an output, it has none of its own.
+  const editor = createInterface({
+    input,
+    output: isShown ? output : undefined,
+    terminal: true,
+    historySize: 0,
+    prompt,
+  });
+  const { promise: typed, resolve } = Promise.withResolvers<string | undefined>();
+  editor.on('line', resolve).on('close', () => resolve(undefined));
+  editor.on('SIGINT', interrupt).on('SIGCONT', () => editor.resume());
+  if (isShown) editor.prompt();
+  else output.write(prompt);
+  const line = await typed;
+  editor.close();
+  if (!isShown || line === undefined) output.write('\n');
+  if (line !== undefined && line.length > protocolLimits.passwordCharactersMax) throw tooLong();
+  return line ?? '';
 }
 
 function tooLong(): CairnError {
   return new CairnError('invalid_argument', 'the password is too long');
 }
-
-/** Keys as a terminal in raw mode sends them. */
-const ctrlC = '\u0003';
-const endOfInput = '\u0004';
-const backspace = '\u007f';
