@@ -8,6 +8,9 @@ import { CairnError } from '../../base/errors.js';
 import { decodeText } from '../../base/text/decode-text.js';
 import { expandHome, takesPath } from '../command/expand-home.js';
 
+/** Short, because a setting may hold a password. */
+const excerptCharactersMax = 12;
+
 /** An option that may be repeated. Its value in the file may be an array. */
 export class RepeatableOption extends Option {}
 
@@ -16,8 +19,6 @@ interface Setting {
   readonly value: unknown;
   /** Counted from 1. */
   readonly line: number;
-  /** Its lines in the file. */
-  readonly text: string;
 }
 
 /**
@@ -27,7 +28,7 @@ interface Setting {
 export function applyConfigFile(command: Command, path: string): void {
   const options = command.options.filter(({ long }) => long !== '--config');
   const wrong: string[] = [];
-  for (const { name, value, line, text } of settingsOf(readToml(path))) {
+  for (const { name, value, line } of settingsOf(readToml(path))) {
     const option = options.find(({ long }) => long === `--${name}`);
     try {
       if (option === undefined) throw unknownName(options, name);
@@ -39,7 +40,7 @@ export function applyConfigFile(command: Command, path: string): void {
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      wrong.push(`${path}:${line}: ${error.message}${lookalikeNote(text, line)}`);
+      wrong.push(`${path}:${line}: ${escapeInvisible(error.message)}`);
     }
   }
   if (wrong.length > 0) throw new CairnError('invalid_argument', wrong.join('\n'));
@@ -49,16 +50,9 @@ export function applyConfigFile(command: Command, path: string): void {
 export function readToml(path: string): string {
   let text: string;
   try {
-    // TOML allows CR only before LF, so this changes no valid file.
-    text = decodeText(readFileSync(path)).replace(/\r(?!\n)/g, '\n');
+    text = decodeText(readFileSync(path));
   } catch (cause) {
     throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
-  }
-  if (text.includes('\0')) {
-    throw new CairnError(
-      'invalid_argument',
-      `${path} is binary, or UTF-16 without a byte order mark: save it as UTF-8`,
-    );
   }
   try {
     parse(text);
@@ -66,31 +60,16 @@ export function readToml(path: string): string {
     if (!(cause instanceof TomlError)) throw cause;
     const [reason] = cause.message.split('\n');
     const advice = /\.ya?ml$/i.test(path) ? '; Cairn reads TOML, not YAML' : '';
-    const note = lookalikeNote(text.split(/\r?\n/)[cause.line - 1] ?? '', cause.line);
-    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}${note}${advice}`, { cause });
+    const rest = (text.split(/\r?\n/)[cause.line - 1] ?? '').slice(cause.column - 1).slice(0, excerptCharactersMax);
+    const place = `column ${cause.column}${rest && `, at '${escapeInvisible(rest)}'`}`;
+    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason} (${place})${advice}`, { cause });
   }
   return text;
 }
 
-/**
- * A clause for an error message that locates the first character of `text` that looks like a space, like a quote or like nothing.
- * Empty if there is none. `text` starts at `firstLine` of its file.
- */
-export function lookalikeNote(text: string, firstLine = 1): string {
-  for (const [index, line] of text.split(/\r?\n/).entries()) {
-    // A comment may have any of them but a control character.
-    const isComment = /^[ \t]*#/.test(line);
-    const invisible = isComment ? /(?!\t)\p{Cc}/u : /(?![ \t])[\p{Z}\p{Cc}\p{Cf}]/u;
-    const found = invisible.exec(line);
-    const quote = isComment ? -1 : line.search(/[\u2018\u2019\u201c\u201d]/);
-    if (found === null && quote >= 0)
-      return `; line ${firstLine + index} has a curly quote in column ${quote + 1}: type a straight one`;
-    if (found === null) continue;
-    const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
-    const name = code === '00A0' ? 'a no-break space' : 'an invisible character';
-    return `; line ${firstLine + index} has ${name} (U+${code}) in column ${found.index + 1}: delete it, or type a plain space`;
-  }
-  return '';
+/** Shows the characters of a message that look like a space or like nothing. */
+export function escapeInvisible(text: string): string {
+  return text.replace(/(?! )[\p{C}\p{Z}]/gu, (found) => `\\u${found.codePointAt(0)!.toString(16).padStart(4, '0')}`);
 }
 
 /** The TOML parser reports no line numbers for keys. The file has no tables, so each setting is parsed separately. */
@@ -103,7 +82,7 @@ function settingsOf(text: string): Setting[] {
     const table = parsed(begun);
     // The value continues on the next line.
     if (table === undefined) continue;
-    for (const [name, value] of Object.entries(table)) settings.push({ name, value, line, text: begun });
+    for (const [name, value] of Object.entries(table)) settings.push({ name, value, line });
     begun = '';
     line = index + 2;
   }
@@ -127,21 +106,12 @@ function flagsFor(option: Option, name: string, value: unknown): string[] {
   const takesList = option instanceof RepeatableOption;
   const values: unknown[] = takesList && Array.isArray(value) ? value : [value];
   return values.map((each) => {
-    if (takesText && typeof each === 'string') return `--${name}=${textFor(option, name, each)}`;
+    if (takesText && typeof each === 'string') return `--${name}=${takesPath(option) ? expandHome(each) : each}`;
     if (takesNumber && typeof each === 'number') return `--${name}=${each}`;
     const kinds = [isSwitch && 'true or false', takesNumber && 'a number', takesText && 'a quoted string'];
     const list = takesList ? ', or a list of them' : '';
     throw new CairnError('invalid_argument', `${name} must be ${kinds.filter(Boolean).join(' or ')}${list}`);
   });
-}
-
-/** Throws `invalid_argument` for text that was not valid in the file's encoding. */
-function textFor(option: Option, name: string, text: string): string {
-  if (text.includes('\ufffd')) {
-    const advice = 'save the file as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8';
-    throw new CairnError('invalid_argument', `the value of ${name}, ${JSON.stringify(text)}, is not UTF-8: ${advice}`);
-  }
-  return takesPath(option) ? expandHome(text) : text;
 }
 
 /** Throws `invalid_argument` with the message that the command line would produce. */

@@ -20,7 +20,7 @@ import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { decodeText } from '../../base/text/decode-text.js';
 import { parseDuration } from '../command/duration.js';
-import { lookalikeNote, readToml } from './config-file.js';
+import { escapeInvisible, readToml } from './config-file.js';
 
 const strict = { additionalProperties: false };
 const texts = Type.Record(Type.String(), Type.String({ minLength: 1 }), { minProperties: 1 });
@@ -42,9 +42,8 @@ const fileTable = Type.Object({ issuer: Type.Array(issuerTable, { minItems: 1 })
 
 /** Throws `invalid_argument` with the place of the first mistake. */
 export function readOidcFile(path: string): IssuerSettings[] {
-  const text = readToml(path);
-  const table: unknown = parse(text);
-  const read = () => {
+  const table: unknown = parse(readToml(path));
+  return within(path, () => {
     const errors = [...Value.Errors(fileTable, table)];
     // A misspelled key also looks like a missing one.
     const wrong = errors.find(({ type }) => type === ValueErrorType.ObjectAdditionalProperties) ?? errors[0];
@@ -55,8 +54,7 @@ export function readOidcFile(path: string): IssuerSettings[] {
     const { issuer: issuers } = table as Static<typeof fileTable>;
     if (new Set(issuers.map(({ url }) => url)).size < issuers.length) throw invalid('two issuers have the same url');
     return issuers.map((issuer, index) => within(`issuer ${index + 1}`, () => issuerOf(issuer, dirname(path))));
-  };
-  return within(path, read, lookalikeNote(text));
+  });
 }
 
 function issuerOf(
@@ -119,13 +117,13 @@ function ruleOf(url: string, { claims, grants }: Static<typeof ruleTable>): Issu
   return { claims, grants: checked.map((grant, index) => ({ ...grant, namespace: listed[index]!.namespace })) };
 }
 
-/** Adds the place and the note to the errors of `work`. */
-function within<T>(place: string, work: () => T, note = ''): T {
+/** Adds the place to the errors of `work`. */
+function within<T>(place: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
     if (!(error instanceof CairnError || error instanceof InvalidArgumentError)) throw error;
-    throw invalid(`${place}: ${error.message}${note}`);
+    throw invalid(`${place}: ${escapeInvisible(error.message)}`);
   }
 }
 

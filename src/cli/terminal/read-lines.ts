@@ -1,11 +1,9 @@
-// Reads text input, such as lists of names, patterns and JSON. Accepts UTF-8, or UTF-16 with a byte order mark (BOM),
-// with any line endings. Anything else is rejected with its line number, because guessing the encoding would silently
-// change names and values.
+// Reads text input line by line, such as lists of names, patterns and JSON, with any line endings. A line that `decodeText`
+// refuses is reported with its number.
 
-import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { TextDecoder } from 'node:util';
 import { CairnError } from '../../base/errors.js';
+import { decodeText, encodingOf, type TextEncoding } from '../../base/text/decode-text.js';
 import { mib } from '../../base/units.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { formatPath } from './format.js';
@@ -60,18 +58,21 @@ export async function* readLines(
   { separator = '\n', keepsEnds = false, onUnreadable }: LineOptions = {},
 ): AsyncGenerator<Line> {
   let number = 0;
-  for await (const line of cut(inUtf8(name, bytes), separator, keepsEnds)) {
+  for await (const { line, encoding } of cut(bytes, separator, keepsEnds)) {
     number += 1;
-    const problem = problemOf(keepsEnds && line.at(-1) === 10 ? line.subarray(0, -1) : line, separator);
-    if (problem === undefined) {
-      const [first, ...more] = separator === '\n' && !keepsEnds ? withoutReturns(line.toString()) : [line.toString()];
-      yield { number, text: first! };
-      for (const text of more) yield { number: ++number, text };
+    let whole: string;
+    try {
+      if (line.length > textLineBytesMax) throw new CairnError('too_large', 'too long');
+      whole = decodeText(line, number === 1 ? undefined : encoding);
+    } catch (cause) {
+      const error = wrongLine(name, number, `is ${(cause as Error).message}; the line is ${escaped(line)}`);
+      if (onUnreadable === undefined) throw error;
+      onUnreadable(error);
       continue;
     }
-    const error = wrongLine(name, number, problem);
-    if (onUnreadable === undefined) throw error;
-    onUnreadable(error);
+    const [first, ...more] = separator === '\n' && !keepsEnds ? withoutReturns(whole) : [whole];
+    yield { number, text: first! };
+    for (const text of more) yield { number: ++number, text };
   }
 }
 
@@ -97,17 +98,6 @@ export function wrongLine(name: string, number: number, problem: string): CairnE
   return new CairnError('invalid_argument', `line ${number} of ${name} ${problem}`);
 }
 
-function problemOf(line: Buffer, separator: string): string | undefined {
-  if (line.length > textLineBytesMax) return 'is too long';
-  if (!isUtf8(line)) {
-    return `is not UTF-8: ${escaped(line)}; save it as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8`;
-  }
-  if (separator === '\n' && line.includes(0)) {
-    return `contains NUL: ${escaped(line)}; if it is UTF-16 without a BOM, save it as UTF-8`;
-  }
-  return undefined;
-}
-
 /** Quotes a line, escaping all but printable ASCII. A long line is truncated after a space or slash, if it has one. */
 function escaped(line: Buffer): string {
   const start = line.subarray(0, shownBytesMax).toString('latin1');
@@ -117,68 +107,36 @@ function escaped(line: Buffer): string {
 }
 
 /**
- * Splits on the separator. A piece longer than `textLineBytesMax` is yielded truncated, still over the limit, and ends
- * the input.
+ * Splits on the separator, in the encoding of the input. The first line keeps the byte order mark. A line longer than
+ * `textLineBytesMax` is yielded truncated, still over the limit, and ends the input.
  */
 async function* cut(
   input: AsyncIterable<Uint8Array>,
   separator: '\n' | '\0',
   keepsEnds: boolean,
-): AsyncGenerator<Buffer> {
-  const end = separator.charCodeAt(0);
-  let begun: Uint8Array[] = [];
-  let begunBytes = 0;
+): AsyncGenerator<{ readonly line: Buffer; readonly encoding: TextEncoding }> {
+  const code = separator.charCodeAt(0);
+  const ends = { 'utf-8': Buffer.of(code), 'utf-16le': Buffer.of(code, 0), 'utf-16be': Buffer.of(0, code) };
+  let encoding: TextEncoding = 'utf-8';
+  let isFirst = true;
+  let rest = Buffer.alloc(0);
   for await (const piece of input) {
+    const searched = Math.max(0, rest.length - 1);
+    rest = Buffer.concat([rest, piece]);
+    if (isFirst) encoding = encodingOf(rest);
+    const end = ends[encoding];
     let start = 0;
-    for (let at = piece.indexOf(end); at >= 0; at = piece.indexOf(end, start)) {
-      yield Buffer.concat([...begun, piece.subarray(start, keepsEnds ? at + 1 : at)]);
-      begun = [];
-      begunBytes = 0;
-      start = at + 1;
+    for (let at = rest.indexOf(end, searched); at >= 0; at = rest.indexOf(end, at + 1)) {
+      // In UTF-16, the halves of two characters can look like the separator.
+      if (at % end.length !== 0) continue;
+      yield { line: rest.subarray(start, keepsEnds ? at + end.length : at), encoding };
+      start = at + end.length;
+      isFirst = false;
     }
-    begun.push(piece.subarray(start));
-    begunBytes += piece.length - start;
-    if (begunBytes > textLineBytesMax) break;
+    rest = rest.subarray(start);
+    if (rest.length > textLineBytesMax) break;
   }
-  if (begunBytes > 0) yield Buffer.concat(begun);
-}
-
-const marks = [
-  { encoding: 'utf-8', bytes: [0xef, 0xbb, 0xbf] },
-  { encoding: 'utf-16le', bytes: [0xff, 0xfe] },
-  { encoding: 'utf-16be', bytes: [0xfe, 0xff] },
-] as const;
-
-/** Strips the BOM, and converts UTF-16 to UTF-8. */
-async function* inUtf8(name: string, input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let head: Buffer | undefined = Buffer.alloc(0);
-  let decoder: TextDecoder | undefined;
-  const decode = (piece?: Uint8Array) => {
-    try {
-      return Buffer.from(decoder!.decode(piece, { stream: piece !== undefined }));
-    } catch (cause) {
-      throw new CairnError('invalid_argument', `${name} has a UTF-16 BOM but is not valid UTF-16: save it as UTF-8`, {
-        cause,
-      });
-    }
-  };
-  for await (const piece of input) {
-    let rest = piece;
-    if (head !== undefined) {
-      const begin: Buffer = Buffer.concat([head, piece]);
-      const isBegun = ({ bytes }: (typeof marks)[number]) => bytes.every((byte, i) => (begin[i] ?? byte) === byte);
-      const mark = marks.find(isBegun);
-      // Buffer only a partial BOM, so that a single typed character is passed on immediately.
-      if (mark !== undefined && begin.length < mark.bytes.length) {
-        head = begin;
-        continue;
-      }
-      head = undefined;
-      if (mark !== undefined && mark.encoding !== 'utf-8') decoder = new TextDecoder(mark.encoding, { fatal: true });
-      rest = begin.subarray(mark?.bytes.length ?? 0);
-    }
-    yield decoder === undefined ? rest : decode(rest);
-  }
-  if (head !== undefined) yield head;
-  if (decoder !== undefined) yield decode();
+  // A file that has only its mark is empty.
+  const isMark = isFirst && ['efbbbf', 'fffe', 'feff'].includes(rest.toString('hex', 0, 4));
+  if (rest.length > 0 && !isMark) yield { line: rest, encoding };
 }

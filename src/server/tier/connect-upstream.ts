@@ -6,6 +6,7 @@ import { placeholderToken } from '../../api/auth/credentials.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import type { UpstreamInfo } from '../../client/services/tier-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { hasUnknownAuthority } from '../../client/transport/connection-failure.js';
@@ -137,9 +138,11 @@ function refuseMissingGateways({ gateways }: ServerConfig, info: UpstreamInfo): 
 }
 
 async function readToken(path: string): Promise<string> {
-  const text = await readFile(path, 'utf8').catch((cause: Error) => {
-    throw new CairnError('invalid_argument', `cannot read --upstream-token-file: ${cause.message}`, { cause });
-  });
+  const text = await readFile(path)
+    .then(decodeText)
+    .catch((cause: Error) => {
+      throw new CairnError('invalid_argument', `cannot read --upstream-token-file: ${cause.message}`, { cause });
+    });
   const token = text.trim();
   if (/^[\x21-\x7e]+$/.test(token)) return token;
   throw new CairnError('invalid_argument', `--upstream-token-file ${path} must contain one token, and nothing else`);

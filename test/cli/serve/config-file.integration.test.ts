@@ -78,7 +78,7 @@ it('is equivalent to the flags, for every flag', async () => {
 });
 
 it('is overridden by the command line', async () => {
-  const text = 'no-lane = true\nworkers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\n';
+  const text = 'no-fast-path = true\nworkers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\n';
   const said = await settings(text, ['--listen', '127.0.0.1:2', '--insecure']);
   expect(said).toEqual({
     listen: [{ protocol: 'all', host: '127.0.0.1', port: 2 }],
@@ -91,15 +91,16 @@ it('is overridden by the command line', async () => {
   });
 });
 
-it.each(['no-fast-path', 'no-lane'])('disables the fast path with %s, as a key and as a flag', async (name) => {
+it('disables the fast path, as a key and as a flag', async () => {
   expect(await settings('')).toMatchObject({ fastPath: true });
-  expect(await settings(`${name} = false`)).toMatchObject({ fastPath: true });
-  expect(await settings(`${name} = true`)).toMatchObject({ fastPath: false });
-  expect(await settings('', [`--${name}`])).toMatchObject({ fastPath: false });
+  expect(await settings('no-fast-path = false')).toMatchObject({ fastPath: true });
+  expect(await settings('no-fast-path = true')).toMatchObject({ fastPath: false });
+  expect(await settings('', ['--no-fast-path'])).toMatchObject({ fastPath: false });
 });
 
 it.each([
   { text: '\n# where\ndatta = "x"', wrong: ["3: unknown option '--datta' (Did you mean --data?)"] },
+  { text: 'no-lane = true', wrong: [/^1: unknown option '--no-lane'/] },
   { text: 'data = 5', wrong: ['1: data must be a quoted string'] },
   { text: 'workers = true', wrong: ['1: workers must be a number or a quoted string'] },
   { text: 'workers = "many"', wrong: [/^1: option '--workers <count>' argument 'many' is invalid/] },
@@ -139,14 +140,18 @@ it.each([
   { name: 'UTF-8 with a byte order mark', bytes: Buffer.from(`\ufeff${french}`) },
   { name: 'UTF-16LE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le') },
   { name: 'UTF-16BE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le').swap16() },
-  { name: 'Windows-1252 in a comment alone', bytes: Buffer.from('# réglages\ndata = "donn\\u00e9es"', 'latin1') },
 ])('reads $name', async ({ bytes }) => {
   expect(await settings(bytes)).toMatchObject({ data: 'données' });
 });
 
 it.each([
-  { name: 'Windows-1252 in a value', bytes: Buffer.from(french, 'latin1'), says: /:2: the value of data.*not UTF-8/ },
-  { name: 'UTF-16 without a byte order mark', bytes: Buffer.from(french, 'utf16le'), says: /UTF-16 without/ },
+  { name: 'Windows-1252', bytes: Buffer.from(`\n${french}`, 'latin1'), says: /not UTF-8 in line 2/ },
+  {
+    name: 'UTF-16 that is cut off',
+    bytes: Buffer.from(`\ufeff${french}`, 'utf16le').subarray(0, 5),
+    says: /not UTF-16/,
+  },
+  { name: 'UTF-16 without a byte order mark', bytes: Buffer.from('data = "a"', 'utf16le'), says: /UTF-16 without/ },
 ])('refuses $name, and names the cause', async ({ bytes, says }) => {
   await expect(settings(bytes)).rejects.toThrow(says);
 });
@@ -158,16 +163,12 @@ it('expands ~ in paths, and nowhere else', async () => {
   });
 });
 
-it('reads a file with CR line ends', async () => {
-  const text = '# Settings\ndata = "a"\nworkers = 2\n';
-  expect(await settings(text.replaceAll('\n', '\r'))).toEqual(await settings(text));
-});
-
 it.each([
-  ['workers =\u00a02', 'line 2 has a no-break space (U+00A0) in column 10'],
-  ['\u200bworkers = 2', 'line 2 has an invisible character (U+200B) in column 1'],
-  ['log-level = "warn\u00a0"', 'line 2 has a no-break space (U+00A0) in column 18'],
-  ['log-level = \u201cwarn\u201d', 'line 2 has a curly quote in column 13'],
-])('names the misleading character in %j', async (line, want) => {
+  ['workers =\u00a02', /:2: .*column 10, at '\\u00a02'/],
+  ['\u200bworkers = 2', /:2: .*column 1, at '\\u200bworkers/],
+  ['log-level = "warn\u00a0"', /:2: .*'warn\\u00a0'/],
+  ['log-level = \u201cwarn\u201d', /:2: .*column 13, at '\u201cwarn/],
+  ['# Only CR ends these lines.\rworkers = 2', /:2: .*control characters/],
+])('shows the misleading character in %j', async (line, want) => {
   await expect(settings(`# a\u00a0comment\r\n${line}\r\n`)).rejects.toThrow(want);
 });

@@ -108,13 +108,9 @@ it.each([
   expect(await read(withClaims(examples[index]!, claims))).toHaveLength(1);
 });
 
-it('reads a file with CR line ends', async () => {
-  expect(await read(github.replaceAll('\n', '\r'))).toEqual(await read(github));
-});
-
 it.each([
-  ['audience = ', 'audience\u00a0= ', 'a no-break space (U+00A0)'],
-  ['"read"', '"read\u200b"', 'an invisible character (U+200B)'],
-])('names an invisible character at %s', async (from, to, want) => {
+  ['audience = ', 'audience\u00a0= ', '\\u00a0'],
+  ['"read"', '"read\u200b"', '\\u200b'],
+])('shows an invisible character at %s', async (from, to, want) => {
   await expect(read(github.replace(from, to))).rejects.toThrow(want);
 });

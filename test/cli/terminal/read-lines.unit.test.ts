@@ -35,6 +35,13 @@ describe('readLines', () => {
     { what: 'a BOM', text: '\ufeffa\n\ufeffb', want: ['a', '\ufeffb'] },
     { what: 'UTF-16', text: utf16('ç€😀\r\nĊ\n'), want: ['ç€😀', 'Ċ'] },
     { what: 'UTF-16BE', text: utf16('ç€😀\r\nĊ\n').swap16(), want: ['ç€😀', 'Ċ'] },
+    {
+      what: 'UTF-16 whose bytes look like an end',
+      text: utf16('\u0a05\u0100\n\ufffd'),
+      want: ['\u0a05\u0100', '\ufffd'],
+    },
+    { what: 'only a BOM', text: '\ufeff', want: [] },
+    { what: 'ends of NUL in UTF-16', text: utf16('a\0\0\u0100\0'), separator: '\0', want: ['a', '', '\u0100'] },
     { what: 'ends of NUL', text: 'a\nb\r\0c\0', separator: '\0', want: ['a\nb\r', 'c'] },
   ] as const)('reads $what however it comes', async ({ text, want, ...options }) => {
     const bytes = Buffer.from(text);
