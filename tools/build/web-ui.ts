@@ -16,7 +16,6 @@ const made = join(project, 'dist/web');
 const lazyModules = {
   marked: 'marked',
   diff: 'diff',
-  chardet: 'chardet',
   './open-pdf.js': join(root, 'content/open-pdf.ts'),
 };
 

@@ -4,7 +4,7 @@ import type { StructuredPatchHunk } from 'diff';
 import { useState } from 'preact/hooks';
 import { Failure } from '../components/failure.js';
 import { useLoaded } from '../state/loaded.js';
-import { useTexts } from '../state/preferences.js';
+import { language, useTexts } from '../state/preferences.js';
 import { type Content, readPrefix } from './content.js';
 import { declaredEncoding, decodeText, detectEncoding } from './decode-text.js';
 
@@ -99,7 +99,7 @@ async function compare(before: Content, after: Content, signal: AbortSignal): Pr
 
 async function read(content: Content, signal: AbortSignal) {
   const bytes = await readPrefix(content, content.size, signal);
-  const encoding = declaredEncoding(content.type) ?? (await detectEncoding(bytes));
+  const encoding = declaredEncoding(content.type) ?? detectEncoding(bytes, language.value);
   if (encoding === undefined) return undefined;
   const text = decodeText(bytes, encoding);
   return { encoding, text: text.replaceAll('\r\n', '\n'), hasCrlf: text.includes('\r\n') };

@@ -5,7 +5,7 @@ import { Choice } from '../components/choice.js';
 import { Failure } from '../components/failure.js';
 import { Markdown, type MarkdownLinks } from '../components/markdown.js';
 import { useLoaded } from '../state/loaded.js';
-import { useTexts } from '../state/preferences.js';
+import { language, useTexts } from '../state/preferences.js';
 import { useRemembered } from '../state/remembered.js';
 import { useFormat } from '../state/use-format.js';
 import { type Content, readPrefix } from './content.js';
@@ -38,7 +38,7 @@ export function TextViewer({
       const bytes = await readPrefix(content, length, signal);
       return {
         bytes,
-        detected: declaredEncoding(content.type) ?? (await detectEncoding(bytes, length < content.size)),
+        detected: declaredEncoding(content.type) ?? detectEncoding(bytes, language.value, length < content.size),
       };
     },
     [content.path, length],
