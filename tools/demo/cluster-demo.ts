@@ -181,7 +181,7 @@ Ctrl-C ends everything and removes its data.
 }
 
 const stop = new AbortController();
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort());
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop.abort());
 try {
   await demo(stop.signal);
 } catch (error) {

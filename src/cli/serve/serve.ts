@@ -14,7 +14,6 @@ import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { explainBazelRemoteFlags } from './bazel-remote-flags.js';
-import { hangUpSignal } from './hang-up.js';
 import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
 import { collectSooner, restartWithSmallHeaps } from './small-heaps.js';
@@ -22,7 +21,10 @@ import { collectSooner, restartWithSmallHeaps } from './small-heaps.js';
 export function addServeCommand(program: Command): void {
   const command = addCommand(program, 'serve', {
     summary: 'run a server',
-    details: ['Runs until SIGTERM or Ctrl-C, then lets requests in flight finish. A second signal exits immediately.'],
+    details: [
+      'Runs until SIGTERM or Ctrl-C, then lets requests in flight finish. A second signal exits immediately.',
+      'SIGHUP reloads the certificates and the OIDC file, so the server outlasts its terminal.',
+    ],
     examples: [
       'cairn serve --data /var/lib/cairn',
       'cairn serve --cache 100GiB',
@@ -45,12 +47,11 @@ export function addServeCommand(program: Command): void {
   });
 }
 
-async function run(config: ServerConfig, flags: { oidc?: string; surviveSighup?: boolean }): Promise<void> {
-  const { oidc: oidcFile, surviveSighup = false } = flags;
+async function run(config: ServerConfig, { oidc: oidcFile }: { oidc?: string }): Promise<void> {
   const signal = stopSignal();
   // A pipe can be read only once.
   const followsIssuers = oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false;
-  const onHangUp = hangUpSignal(surviveSighup || followsIssuers || (config.tls ?? config.raft.tls) !== undefined);
+  const onHangUp = hangUpSignal();
   let server: RunningServer | undefined;
   // A node that is still waiting for its Raft peers has nothing to drain.
   void signal.then(() => {
@@ -103,6 +104,19 @@ function stopSignal(): Promise<void> {
     // Keep serving if the reader of standard output exits.
     process.stdout.on('error', () => {});
   });
+}
+
+/** Handles SIGHUP from now on, and returns a function that sets its action. An earlier signal is delivered then. */
+function hangUpSignal(): (action: () => void) => void {
+  let isPending = false;
+  let handle = () => {
+    isPending = true;
+  };
+  process.on('SIGHUP', () => handle());
+  return (action) => {
+    handle = action;
+    if (isPending) action();
+  };
 }
 
 function hint(

@@ -11,25 +11,8 @@ import { testDirectory } from '../../support/servers/tiers.js';
 
 const authority = useAuthority();
 
-/** The tests themselves may run under nohup. */
-const env = { _: process.execPath };
-const shell = (name: string, line: string) => [name, '-c', line, name];
-
-it.each([
-  ['a pipe', []],
-  ['the null device', shell('sh', 'exec "$@" </dev/null')],
-])('it ends a server that has nothing to reload, and whose input is %s', async (_input, entry) => {
-  const server = await startCairnServer(['--data', await testDirectory()], { ownProcess: true, entry, env });
-  server.child.kill('SIGHUP');
-  expect(await server.stop()).toBeUndefined();
-});
-
-it.each([
-  ['with --survive-sighup', ['--survive-sighup'], []],
-  ['under nohup in bash', [], shell('bash', 'nohup "$@"')],
-  ['whose input is what nohup makes of a terminal', [], shell('sh', 'exec "$@" 0>/dev/null')],
-])('a server %s survives it', async (_case, flags, entry) => {
-  const server = await startCairnServer(['--data', await testDirectory(), ...flags], { ownProcess: true, entry, env });
+it('a server that has nothing to reload survives it', async () => {
+  const server = await startCairnServer(['--data', await testDirectory()], { ownProcess: true });
   server.child.kill('SIGHUP');
   expect(await server.stop()).toBe(exitCodes.ok);
 });
