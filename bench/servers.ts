@@ -28,13 +28,10 @@ export const { flag: defaultThreads, label: byDefault } = defaultsOf(false);
 export const cacheDefaults = defaultsOf(true);
 export const replicaDefaults = defaultsOf(true);
 
-/**
- * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a
- * released version in CAIRN_COMMAND knows only that name.
- */
+/** Single-threaded unless `flags` includes `defaultThreads`. */
 export async function openCairn(
   directory: string,
-  ...flags: readonly ('--no-lane' | '--gateway=bazel' | typeof defaultThreads)[]
+  ...flags: readonly ('--no-fast-path' | '--gateway=bazel' | typeof defaultThreads)[]
 ): Promise<ServerProcess> {
   if (directoryOfShared === undefined) return spawnCairn(directory, flags);
   const key = flags.join();

@@ -26,7 +26,7 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
   await writeDurably(file, blob.pieces);
   const bare = await spawnBareServer(file);
   const fastPath = await openCairn(join(directory, 'fast-path'));
-  const stock = await openCairn(join(directory, 'stock'), '--no-lane');
+  const stock = await openCairn(join(directory, 'stock'), '--no-fast-path');
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
   const body = join(directory, 'body');
   await writeDurably(body, uploadMessages(blob));
@@ -80,7 +80,7 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
 export async function uploads(directory: string, mebibytes: number): Promise<Scenario> {
   const bare = await spawnBareServer(process.execPath);
   const fastPath = await openCairn(join(directory, 'fast-path'));
-  const stock = await openCairn(join(directory, 'stock'), '--no-lane');
+  const stock = await openCairn(join(directory, 'stock'), '--no-fast-path');
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
   const body = join(directory, 'body');
   let blob: BigBlob;

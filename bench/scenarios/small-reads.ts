@@ -31,7 +31,7 @@ export async function smallDownloads(directory: string, calls: number): Promise<
   const bare = await spawnBareServer(file);
   const fastPath = await openCairn(join(directory, 'fast-path'));
   const withWorkers = await openCairn(join(directory, 'by-default'), defaultThreads);
-  const stock = await openCairn(join(directory, 'stock'), '--no-lane');
+  const stock = await openCairn(join(directory, 'stock'), '--no-fast-path');
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
   const digest = digestBlob(bytes);
   const sha256 = createHash('sha256').update(bytes).digest('hex');

@@ -8,7 +8,7 @@ import { type BlobHash, formatHash, hashesEqual, toDigest, withheldHash } from '
 import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { OutageOptions, StreamClient, StreamStatus } from '../client/services/stream-client.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
-import { formatDuration, parseDuration } from './command/duration.js';
+import { formatDuration, parseDuration, parseDurationOrZero } from './command/duration.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { showFields } from './command/show-fields.js';
 import { withService } from './command/with-service.js';
@@ -69,7 +69,7 @@ export function addStreamCommand(program: Command): void {
       '--keep-reading',
       'after a failure, discard the rest of the input so that its writer can finish, and then fail',
     )
-    .option('--wait <time>', waitHelp, parseWait)
+    .option('--wait <time>', waitHelp, parseDurationOrZero)
     .action(withStreams(publish));
   add('follow', {
     summary: 'read a stream as it grows, until it ends',
@@ -82,7 +82,7 @@ export function addStreamCommand(program: Command): void {
     .option('--from <offset>', 'start at this byte offset')
     .option('--now', 'skip existing data, except the latest metadata record, such as a video header')
     .option('-o, --output <file>', 'write to this file once the stream has ended')
-    .option('--wait <time>', waitHelp, parseWait)
+    .option('--wait <time>', waitHelp, parseDurationOrZero)
     .action(withStreams(follow));
   add('ls', {
     summary: 'list the streams',
@@ -120,10 +120,6 @@ export function addStreamCommand(program: Command): void {
     .option('--yes', 'confirm the deletion of the matching streams')
     .option('--dry-run', 'print the matching streams without deleting them')
     .action(withStreams(remove));
-}
-
-function parseWait(text: string): number {
-  return /^0[smhd]?$/.test(text) ? 0 : parseDuration(text);
 }
 
 function outageOptions({ signal, log }: CommandContext, seconds = outageSecondsDefault): OutageOptions {

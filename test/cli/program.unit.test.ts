@@ -63,20 +63,12 @@ it('wraps help to a narrow terminal', async () => {
 });
 
 it.each([
-  { current: 'cairn cluster repair ea8f163d', former: 'cairn cluster mend ea8f163d', options: {} },
-  { current: 'cairn serve --no-fast-path', former: 'cairn serve --no-lane', options: { fastPath: false } },
-  ...['put', 'sync', 'file put'].map((name) => ({
-    current: `cairn ${name} x --min-replicas 3`,
-    former: `cairn ${name} x --copies 3`,
-    options: { minReplicas: '3' },
-  })),
-])('accepts "$former" as "$current", and shows only the latter', async ({ current, former, options }) => {
-  const [parsed, parsedFormer] = [await parse(current), await parse(former)];
-  expect(commandPath(parsedFormer)).toBe(commandPath(parsed));
-  expect(parsed.opts()).toMatchObject(options);
-  expect(parsedFormer.opts()).toEqual(parsed.opts());
-  const formerWord = former.split(' ').find((word) => !current.split(' ').includes(word))!;
-  expect(helpOf(parsed) + helpOf(parsed.parent!)).not.toContain(formerWord);
+  'cairn cluster mend ea8f163d',
+  'cairn serve --no-lane',
+  'cairn serve --survive-sighup',
+  ...['put', 'sync', 'file put'].map((name) => `cairn ${name} x --copies 3`),
+])('refuses "%s"', async (line) => {
+  await expect(parse(line)).rejects.toThrow(/unknown (option|command)|too many arguments/);
 });
 
 it.each([

@@ -115,11 +115,11 @@ describe('put', () => {
       { copies: '10', code: exitCodes.usage, says: /at most 9 replicas/ },
       { copies: 'all', code: exitCodes.usage, says: /not a non-negative integer/ },
     ]) {
-      const refused = await run(['put', '--copies', copies, 'good']);
+      const refused = await run(['put', '--min-replicas', copies, 'good']);
       expect(refused).toMatchObject({ code, stdout: '' });
       expect(refused.stderr).toMatch(says);
     }
-    expect((await run(['put', '--copies', '1', 'good'])).stderr).toMatch(/1 uploaded/);
+    expect((await run(['put', '--min-replicas', '1', 'good'])).stderr).toMatch(/1 uploaded/);
   });
 
   it('reads names from a file or from standard input, by line or by NUL', async () => {

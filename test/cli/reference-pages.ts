@@ -17,7 +17,7 @@ import {
 } from '../../src/base/errors.js';
 import { healthReport } from '../../src/base/monitoring/health.js';
 import { environmentVariables } from '../../src/cli/command/environment.js';
-import { commandPath, FormerOption, globalOptionsHeading, synonymsOf } from '../../src/cli/command/help.js';
+import { commandPath, globalOptionsHeading, synonymsOf } from '../../src/cli/command/help.js';
 import { createProgram } from '../../src/cli/program.js';
 import { exitCodeFor, exitCodeMeanings, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { isBrokenConnection } from '../../src/client/transport/error-codes.js';
@@ -104,23 +104,12 @@ export async function commandsPage(): Promise<string> {
     const group = program.commands.filter((each) => each.helpGroup() === heading);
     return [heading.slice(0, -1), group.map(link).join(', ')];
   });
-  const formerNames = commands.flatMap((command) => {
-    const path = commandPath(command).replace('cairn ', '');
-    const options = command.options
-      .filter((each) => each instanceof FormerOption)
-      .filter((each) => !each.current.hidden);
-    const aliases = command.aliases().filter((alias) => !synonymsOf(command).includes(alias));
-    return [
-      ...aliases.map((alias) => [code(path), code(alias), code(command.name())]),
-      ...options.map((each) => [code(path), code(each.long!), code(each.current.long!)]),
-    ];
-  });
   const synonyms = commands
     .filter((each) => synonymsOf(each).length > 0 && !['ls', 'list'].includes(each.name()))
     .map((each) => [code(commandPath(each).replace('cairn ', '')), synonymsOf(each).map(code).join(', ')]);
   const shared = sharedOptionsOf(commands);
   return page('Commands', [
-    '`cairn COMMAND --help` prints the same text, with examples. See also the [global options](#global-options), [listings](#listings), [environment variables](#environment-variables), [exit codes](#exit-codes), [synonyms](#synonyms) and [former names](#former-names).',
+    '`cairn COMMAND --help` prints the same text, with examples. See also the [global options](#global-options), [listings](#listings), [environment variables](#environment-variables), [exit codes](#exit-codes) and [synonyms](#synonyms).',
     ...table(['Task', 'Commands'], tasks),
     ...commands.flatMap((command) => commandSection(command, shared)),
     '## Shared options',
@@ -142,11 +131,8 @@ export async function commandsPage(): Promise<string> {
     ),
     '[Errors](errors.md) lists the exit code for each error code.',
     '## Synonyms',
-    '`ls` and `list` are interchangeable. If a tree or pin has the name `list`, `cairn trees list` or `cairn pin list` shows only that one, so use `ls` in scripts. These subcommands have synonyms too:',
+    '`ls` and `list` are interchangeable. These subcommands have synonyms too:',
     ...table(['Command', 'Synonyms'], synonyms),
-    '## Former names',
-    'These spellings from earlier releases still work. Those of `serve` are also valid keys in its configuration file.',
-    ...table(['Command', 'Former name', 'Current name'], formerNames),
   ]);
 }
 

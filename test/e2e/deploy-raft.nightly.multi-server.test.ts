@@ -92,7 +92,7 @@ class Cluster {
   async expectWhole(text: string): Promise<void> {
     const path = join(this.directory, text);
     await writeFile(path, text);
-    const put = () => this.cairn(1, 'put', path, '--copies', '3');
+    const put = () => this.cairn(1, 'put', path, '--min-replicas', '3');
     await expect.poll(put, { interval: 500 }).toMatchObject({ code: 0 });
     const members = async () => (await this.cairn(2, 'cluster', 'members')).stdout.trim().split('\n').sort();
     const expected = [0, 1, 2].map((at) => `cairn-${at}\t127.0.0.1:${this.ports[at]}\tvoter`);

@@ -111,7 +111,6 @@ export function addClusterCommand(program: Command): void {
     summary: 'recreate missing and damaged replicas of blobs',
     examples: ['cairn cluster repair ea8f163d'],
   })
-    .alias('mend')
     .argument('<digest...>', digestHelp)
     .action(withContext(async (context, digests: string[]) => (await replicaCommands()).repairBlobs(context, digests)));
   add('locate', {

@@ -1,7 +1,7 @@
 // Declares commands together with their help, and lays out the help screens. The manual page, the shell completions and
 // docs/reference/commands.md are generated from the same declarations.
 
-import { type Command, type CommandOptions, type Help, Option } from 'commander';
+import type { Command, CommandOptions, Help, Option } from 'commander';
 import { suggestSubcommand } from './mistyped-command.js';
 
 export interface CommandHelp {
@@ -56,31 +56,12 @@ export function examplesOf(command: Command): readonly string[] {
   return examples.get(command) ?? [];
 }
 
-/** A released spelling of an option. It sets the same value as `current`, and is not listed in help. */
-export class FormerOption extends Option {
-  constructor(
-    flags: string,
-    readonly current: Option,
-  ) {
-    super(flags);
-    this.hideHelp();
-  }
-
-  override attributeName(): string {
-    return this.current.attributeName();
-  }
-}
-
-export function addRenamedOption(command: Command, option: Option, formerFlags: string): Command {
-  return command.addOption(option).addOption(new FormerOption(formerFlags, option));
-}
-
 /** The command as it is typed, such as `cairn user add`. */
 export function commandPath(command: Command): string {
   return command.parent === null ? command.name() : `${commandPath(command.parent)} ${command.name()}`;
 }
 
-/** Prints the global options after the command's own. Aliases are synonyms or former names, and are not shown. */
+/** Prints the global options after the command's own. Synonyms are not shown. */
 export function formatHelp(command: Command, help: Help): string {
   const sections = new Map<string, [term: string, text: string][]>();
   const add = (heading: string, term: string, text: string) =>

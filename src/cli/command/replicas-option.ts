@@ -1,10 +1,9 @@
 // The --min-replicas option of commands that write: how many replicas must be durable before the command succeeds.
 
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import { parseCount } from '../terminal/format.js';
-import { addRenamedOption } from './help.js';
 
 export interface ReplicasFlags {
   readonly minReplicas?: string;
@@ -12,7 +11,7 @@ export interface ReplicasFlags {
 
 export function addReplicasOption(command: Command): Command {
   const help = 'wait until the data is durable on this many replicas (default: a majority)';
-  return addRenamedOption(command, new Option('--min-replicas <count>', help), '--copies <count>');
+  return command.option('--min-replicas <count>', help);
 }
 
 /** Undefined if the option is not given. Throws `invalid_argument` above the maximum replication factor. */

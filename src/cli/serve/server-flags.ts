@@ -28,8 +28,7 @@ import {
   parsePeerAddress,
   parseZone,
 } from '../../server/config/parse-settings.js';
-import { parseDuration } from '../command/duration.js';
-import { addRenamedOption } from '../command/help.js';
+import { durationParser, parseDuration, parseDurationOrZero } from '../command/duration.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
 import { expandCacheFlag } from './cache-flag.js';
@@ -122,7 +121,6 @@ export function addServerFlags(command: Command): void {
   command.option('--s3-writes', 'let S3 clients write and delete in the bucket "files"; needs --listen s3=HOST:PORT');
   command.option('--no-ui', 'disable the web UI');
   option('--drain-seconds <count>', 'time allowed at shutdown for requests in flight (default: 10)', drainSeconds);
-  command.option('--survive-sighup', 'keep running after SIGHUP, even with nothing to reload');
   const levels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'];
   choice('--log-level <level>', `minimum log level (default: ${defaults.logLevel}; warn on a terminal)`, levels);
   option(
@@ -170,7 +168,7 @@ export function addServerFlags(command: Command): void {
   option(
     '--commit-window <time>',
     'with --store, batch small writes for up to this long, such as 500ms, to send fewer requests (default: none)',
-    parseCommitWindow,
+    durationParser({ unit: 'ms', min: 0, max: bucketCommitWindowMillisecondsMax }),
   );
   option(
     '--scrub-interval <time>',
@@ -180,7 +178,7 @@ export function addServerFlags(command: Command): void {
   option(
     '--keep-deleted <time>',
     'with --store, keep replaced and deleted objects for this long, so that backups of the database stay readable (default: 0)',
-    durationOrZero,
+    parseDurationOrZero,
   );
   option(
     '--index-memory <size>',
@@ -240,7 +238,7 @@ export function addServerFlags(command: Command): void {
   option(
     '--outage-grace <time>',
     'while etcd or PostgreSQL is unreachable, how long verified credentials keep reading blobs and metrics (default: 2m)',
-    durationOrZero,
+    parseDurationOrZero,
   );
   command.option(
     '--oidc <file>',
@@ -358,10 +356,9 @@ export function addServerFlags(command: Command): void {
     positive,
   );
   option('--recommended-concurrency <count>', 'concurrent transfers recommended to clients (default: 32)', positive);
-  addRenamedOption(
-    command,
-    new Option('--no-fast-path', 'disable the RPC fast path; the slower general handler serves uploads and downloads'),
-    '--no-lane',
+  command.option(
+    '--no-fast-path',
+    'disable the RPC fast path; the slower general handler serves uploads and downloads',
   );
   choice('--http2 <kind>', "HTTP/2 implementation: Cairn's own, or Node's, which is slower (default: own)", [
     'own',
@@ -381,14 +378,6 @@ export function configOf(command: Command): ServerConfig {
     process.stderr.write(`cairn: ${error.message}\n`);
     process.exit(exitCodes.usage);
   }
-}
-
-/** Returns milliseconds. */
-function parseCommitWindow(text: string): number {
-  const [, count, unit] = /^(\d+)(ms|s)$/.exec(text) ?? [];
-  const milliseconds = Number(count) * (unit === 's' ? 1000 : 1);
-  if (milliseconds <= bucketCommitWindowMillisecondsMax) return milliseconds;
-  throw new InvalidArgumentError(`expected a time such as 500ms, up to ${bucketCommitWindowMillisecondsMax / 1000}s`);
 }
 
 function readFlags(flags: ServeFlags): ServerConfig {
@@ -545,10 +534,6 @@ function refusing(read: (value: string) => unknown): (value: string) => unknown 
 function nonEmpty(text: string): string {
   if (text === '') throw new CairnError('invalid_argument', 'it must not be empty');
   return text;
-}
-
-function durationOrZero(text: string): number {
-  return /^0+[smhd]?$/.test(text) ? 0 : parseDuration(text);
 }
 
 function drainSeconds(text: string): number {

@@ -61,7 +61,7 @@ it('lists the nodes, and puts one into maintenance', async () => {
   expect(stored).toMatchObject({ code: 0 });
   const repaired = await cairn('master-1', ['cluster', 'repair', stored.stdout.slice(7, 15)]);
   expect(repaired.stdout).toBe('1 blob is intact; 0 replicas repaired\n');
-  expect(await cairn('master-1', ['cluster', 'mend', '00'.repeat(32)])).toMatchObject({ code: 3, stdout: '' });
+  expect(await cairn('master-1', ['cluster', 'repair', '00'.repeat(32)])).toMatchObject({ code: 3, stdout: '' });
   await prints('master-2', ['cluster', 'status'], /degraded/);
   await cairn('master-2', ['cluster', 'maintenance', 'master-3', 'off']);
   await group.kill('master-3');

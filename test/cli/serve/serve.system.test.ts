@@ -107,7 +107,7 @@ describe('serve', () => {
 
   it('applies its configuration file, or reports its errors', async () => {
     const file = join(directory, 'cairn.toml');
-    await writeFile(file, `no-lane = true\ndata = ${JSON.stringify(join(directory, 'named'))}\n`);
+    await writeFile(file, `no-fast-path = true\ndata = ${JSON.stringify(join(directory, 'named'))}\n`);
     const server = await startCairnServer(['--config', file]);
     expect(await server.stop()).toBe(exitCodes.ok);
     expect(await nodeFileSystem.list(join(directory, 'named'))).toContain('CAIRN');

@@ -68,10 +68,8 @@ export const withoutRow = {
   'only decide which clients this server admits':
     '--tls-client-ca --tls-client-account --require-accounts --oidc --outage-grace',
   "only decide which calls this server's own S3 listener accepts": '--s3-writes',
-  'only decide which signals end this process': '--survive-sighup',
   'make a tier, which shares no metadata': '--upstream --upstream-token-file --upstream-ca',
   'only decide whether this server starts': '--evict-existing',
-  'are another name of a flag': '--no-lane',
 };
 
 export const flagOf = (line: string) => line.split(' ')[0]!;
