@@ -81,5 +81,5 @@ def test_lumeofs_has_the_same_classes_but_no_modules():
 
 
 def test_the_file_system_refuses_master_addrs(options):
-    with pytest.raises(cairn.InvalidParameter, match="pass server"):
+    with pytest.raises(cairn.CairnError, match="pass server"):
         fsspec.filesystem("cairn", **options)
