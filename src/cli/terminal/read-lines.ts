@@ -29,6 +29,8 @@ export interface LineOptions {
   readonly separator?: '\n' | '\0';
   /** Leaves each line as it is, with its terminator. A carriage return then ends no line. */
   readonly keepsEnds?: boolean;
+  /** Errors do not quote the line. */
+  readonly isSecret?: boolean;
   /** Called for a line that cannot be read, which is then skipped. Without it, the error is thrown. */
   readonly onUnreadable?: (error: CairnError) => void;
 }
@@ -55,7 +57,7 @@ async function* bytesOf(path: string): AsyncGenerator<Uint8Array> {
 /** Lines in order, including empty ones. Throws `invalid_argument` for what is not text. */
 export async function* readLines(
   { name, bytes }: TextInput,
-  { separator = '\n', keepsEnds = false, onUnreadable }: LineOptions = {},
+  { separator = '\n', keepsEnds = false, isSecret = false, onUnreadable }: LineOptions = {},
 ): AsyncGenerator<Line> {
   let number = 0;
   for await (const { line, encoding } of cut(bytes, separator, keepsEnds)) {
@@ -65,7 +67,8 @@ export async function* readLines(
       if (line.length > textLineBytesMax) throw new CairnError('too_large', 'too long');
       whole = decodeText(line, number === 1 ? undefined : encoding);
     } catch (cause) {
-      const error = wrongLine(name, number, `is ${(cause as Error).message}; the line is ${escaped(line)}`);
+      const excerpt = isSecret ? '' : `; the line is ${escaped(line)}`;
+      const error = wrongLine(name, number, `is ${(cause as Error).message}${excerpt}`);
       if (onUnreadable === undefined) throw error;
       onUnreadable(error);
       continue;

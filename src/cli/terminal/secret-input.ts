@@ -42,7 +42,7 @@ export async function readNewPassword(
 }
 
 async function firstLine(input: TextInput): Promise<string> {
-  for await (const { text } of readLines(input)) {
+  for await (const { text } of readLines(input, { isSecret: true })) {
     if (text.length > protocolLimits.passwordCharactersMax) throw tooLong();
     return text;
   }

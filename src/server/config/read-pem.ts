@@ -13,7 +13,7 @@ export function readPem(path: string): string {
   }
 }
 
-/** Like `readPem`, without the line break that ends the file. */
+/** Like `readPem`, without the line break and the blank lines that end the file. */
 export function readPasswordFile(path: string): string {
-  return readPem(path).replace(/\r?\n$/, '');
+  return readPem(path).replace(/[\r\n]\s*$/, '');
 }

@@ -151,6 +151,10 @@ describe('a new password without a terminal', () => {
     expect(await read(Buffer.from(given))).toBe(want);
   });
 
+  it('is not quoted by an error', async () => {
+    await expect(read(Buffer.from('Zürich', 'latin1'))).rejects.toThrow(/is not UTF-8: save it as UTF-8$/);
+  });
+
   it('is rejected if it is not valid text, or too long', async () => {
     for (const bytes of [
       Buffer.from('Zürich', 'latin1'),
