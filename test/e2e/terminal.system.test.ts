@@ -71,7 +71,7 @@ describeWith('a terminal', 'script of util-linux', terminalProgram, () => {
     );
   });
 
-  it('gets the space that `gc` has freed, unlike a pipe', async () => {
+  it('gets the space that `gc` has freed, as a pipe does', async () => {
     const { shown, piped } = await start('gc');
     const store = async (seed: number) => {
       await writeFile(join(cwd, 'text'), Buffer.from(seededRandom(seed).bytes(200_000)).toString('hex'));
@@ -80,8 +80,7 @@ describeWith('a terminal', 'script of util-linux', terminalProgram, () => {
     await store(1);
     expect(await shown('gc')).toMatch(/^freed [\d.]+ KiB: the blobs took 39[\d.]+ KiB, and now take [\d.]+ KiB$/m);
     await store(2);
-    expect(await piped('gc')).not.toContain('freed');
-    expect(await piped('gc --json')).not.toContain('freed');
+    expect(await piped('gc')).toMatch(/^freed /m);
   });
 
   it('that is lost in the final pass of a move leaves the source writable', async () => {

@@ -76,7 +76,7 @@ export function addCacheCommand(program: Command): void {
     summary: 'show what causes the misses of each namespace',
     details: [
       'Prints the hits and misses of each namespace, the share of its misses that each cause has, and the hits that it has served as the fallback of others. They cover this server and its tiers since it started.',
-      'A larger cache can avoid the share under EVICTION, which includes missing outputs. A larger quota can avoid the share under QUOTA, which includes uploads that a quota has refused. A note below the table has the share that other limits have refused.',
+      'A larger cache can avoid the share under EVICTION, which includes missing outputs. A larger quota can avoid the share under QUOTA, which includes uploads that a quota has refused. REFUSED is the share whose uploads exceeded a limit of the server, which `cairn cache why` names.',
     ],
     examples: ['cairn cache stats', 'cairn cache stats --inner'],
   })
