@@ -16,7 +16,7 @@ const (
 	// ReasonNotStored fails a checkout of a version that lacks a path which its sync could not read.
 	ReasonNotStored = "not_stored"
 	// ReasonOldServer refuses a call that needs a later release of the server.
-	ReasonOldServer = files.ReasonOldServer
+	ReasonOldServer = "old_server"
 )
 
 // asLost converts ErrNotFound for a blob that a tree references, which would say that it was never written.

@@ -13,9 +13,6 @@ import (
 	"slices"
 )
 
-// ReasonOldServer refuses a call that needs a later release of the server.
-const ReasonOldServer = "old_server"
-
 const releaseMin = "0.12.0"
 
 // requireRelease asks until a server has passed, since one that has failed may be upgraded meanwhile. read returns the
@@ -31,7 +28,7 @@ func (c *calls) requireRelease(ctx context.Context, read func(context.Context) (
 	if slices.Compare(numbersOf(release), numbersOf(releaseMin)) < 0 {
 		const format = "this call needs a server of %s or later, and this one reports %s: upgrade the server first"
 		return ErrInvalidParameter.withMessage(format, releaseMin, cmp.Or(release, "no release")).
-			withStatus(http.StatusNotImplemented).withReason(ReasonOldServer)
+			withStatus(http.StatusNotImplemented).withReason("old_server")
 	}
 	c.isServerCurrent.Store(true)
 	return nil

@@ -69,7 +69,7 @@ func TestARestrictionNeedsACurrentServer(t *testing.T) {
 			for _, release := range []string{"", "0.9.0", "0.11.0"} {
 				mock.release.Store(release)
 				refusal, isOurs := errors.AsType[*Error](change(client))
-				if !isOurs || refusal.Reason != ReasonOldServer || mock.others.Load() != 0 {
+				if !isOurs || refusal.Reason != "old_server" || mock.others.Load() != 0 {
 					t.Fatalf("%q: got %v, and %d changes", release, refusal, mock.others.Load())
 				}
 				if !strings.Contains(refusal.Message, release) || !strings.Contains(refusal.Message, releaseMin) {
