@@ -16,9 +16,6 @@ const listed = [...readProjectFile('docs/reference/conditions.md').matchAll(/^\|
   ([, parts, codes]) => codes!.match(/(?<=`)\w+(?=`)/g)!.map((code) => ({ code, parts: parts!.split(', ') })),
 );
 
-/** The command or a newer node reports these about a server that has no health report, and so no metric for it. */
-const ofOldReleases = ['not_ready', 'old_server'];
-
 interface Situation {
   readonly other?: Partial<ClusterNode>;
   readonly healthOf?: ClusterHealthDeps['healthOf'];
@@ -117,7 +114,7 @@ it('every other documented condition occurs in the source of a check', () => {
     .join()
     .replace(/`bucket_\$\{access\}_fail`/, "'bucket_writes_fail' 'bucket_reads_fail' 'bucket_deletes_fail'");
   // The startup listeners export `starting`. A failed write has the code of its error.
-  const known = ['starting', 'storage', 'corrupt', ...ofOldReleases, ...Object.keys(ofCluster)];
+  const known = ['starting', 'storage', 'corrupt', ...Object.keys(ofCluster)];
   expect(listed.length).toBeGreaterThan(70);
   expect(listed.filter(({ code }) => !known.includes(code) && !checks.includes(`'${code}'`))).toEqual([]);
 });
