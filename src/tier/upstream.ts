@@ -4,7 +4,6 @@
 
 import { Listeners } from '../base/async/listeners.js';
 import type { Clock } from '../base/clock.js';
-import { emptyDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { callLimits } from '../base/limits/call.js';
 import { tierLimits } from '../base/limits/tier.js';
@@ -76,6 +75,8 @@ export interface UpstreamDeps {
   credentials(): Promise<Credentials>;
   /** Throws `UpstreamUnusable` for an upstream that does not suit this tier. */
   accept(info: UpstreamInfo): void;
+  /** Called for each new link to a server whose RPCs name no release. Throws `UpstreamUnusable` for one that does not suit. */
+  checkRelease(url: string): Promise<void>;
 }
 
 export class Upstream {
@@ -207,7 +208,8 @@ export class Upstream {
   }
 
   async #contactOver(link: UpstreamLink): Promise<Contact> {
-    const { id, clock, accept } = this.deps;
+    const { id, clock, accept, checkRelease } = this.deps;
+    if (link !== this.#link && (await link.probe(() => releaseAt(link))) === '') await checkRelease(link.url);
     const tierIds = link === this.#link ? this.contact.tierIds : await link.probe(() => tierIdsAt(link));
     if (tierIds.includes(id)) {
       const how = tierIds[0] === id ? 'is this server itself' : 'leads back to this server, through other tiers';
@@ -251,19 +253,17 @@ export class Upstream {
   }
 }
 
-/** Distinguishes a release without TierService from a program that is not Cairn. */
-async function tierIdsAt({ url, tier, blobs }: UpstreamLink): Promise<string[]> {
+/** Empty if the server does not name it. */
+function releaseAt({ tier }: UpstreamLink): Promise<string> {
+  return tier.release().catch((error: unknown) => (errorCode(error) === 'unimplemented' ? '' : Promise.reject(error)));
+}
+
+async function tierIdsAt({ url, tier }: UpstreamLink): Promise<string[]> {
   try {
     return await tier.tierIds();
   } catch (error) {
     if (errorCode(error) !== 'unimplemented') throw error;
-    const isCairn = await blobs.stat([emptyDigest.hash]).then(
-      () => true,
-      (other: unknown) => errorCode(other) === 'unauthenticated',
-    );
-    const message = isCairn
-      ? `${url} runs a release of Cairn before 0.3, which cannot serve tiers: upgrade it`
-      : `${url} responded, but is not the RPC port of a Cairn server: is the address correct?`;
+    const message = `${url} responded, but is not the RPC port of a Cairn server that serves tiers: is the address correct?`;
     throw new CairnError('unimplemented', message, { cause: error });
   }
 }

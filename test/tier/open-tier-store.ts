@@ -22,6 +22,7 @@ export async function openTier(bytesMax = 2 ** 30) {
     gateways: ['http'],
   });
   const upstream = await Upstream.open({
+    async checkRelease() {},
     urls: [central.url],
     id: 'tier',
     clock: systemClock,

@@ -42,6 +42,10 @@ export class AgentClient {
     await this.#service.describe({ padding: pingPadding });
   }
 
+  async release(signal: AbortSignal): Promise<string> {
+    return (await this.#service.describe({}, { signal })).version;
+  }
+
   /** Resolves once the node uses this placement or a later one, and has finished its earlier writes of these blobs. */
   async awaitWrites(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const request = { hashes: [...blobs], placementRevision: BigInt(placementRevision) };

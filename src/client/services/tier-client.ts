@@ -9,6 +9,7 @@ import type { NamespaceSettings } from '../../base/names/namespace.js';
 import type { DeleteOptions, Durability, StatOptions } from '../../base/store/blob-store.js';
 import type { KeyRecord } from '../../base/store/key-record-store.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
+import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
 import {
   type ReadKeysResponse,
   type ReadValueRequestSchema,
@@ -81,16 +82,23 @@ type StoredRecord = Omit<UpstreamRecord, 'key'>;
 
 export class TierClient {
   readonly #service: Client<typeof TierService>;
+  readonly #cluster: Client<typeof ClusterService>;
   readonly #blobs: Client<typeof BlobService>;
 
   /** The caller closes the connection. */
   constructor(transport: Transport) {
     this.#service = createClient(TierService, transport);
+    this.#cluster = createClient(ClusterService, transport);
     this.#blobs = createClient(BlobService, transport);
   }
 
   async tierIds(): Promise<string[]> {
     return (await called(this.#service.listTiers({}))).tierIds;
+  }
+
+  /** Empty if the server does not name it. */
+  async release(): Promise<string> {
+    return (await called(this.#cluster.getTime({}))).release;
   }
 
   async info(): Promise<UpstreamInfo> {

@@ -40,9 +40,9 @@ export interface CacheKeyWriterDeps {
   readonly wholeBlobs?: WholeBlobs | undefined;
   readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
   /** Whether values are stored as collectable blobs, which GC deletes once unreferenced. Default: standalone. */
-  readonly valuesAreCollectable?: (() => boolean) | undefined;
+  readonly valuesAreCollectable?: boolean;
   /** Whether the store takes `WriteOptions.isValue`. Default: it does not. */
-  readonly skipsValueLeases?: (() => boolean) | undefined;
+  readonly skipsValueLeases?: boolean;
   /** Whether other servers also delete blobs from this store. */
   isShared(): boolean;
   /** Whether blobs and key records go into one local log. */
@@ -94,7 +94,7 @@ export class CacheKeyWriter implements KeyCommitter {
     const name = storedWrite(requested);
     if (options.mustBeNew) await this.#refuseExisting(name);
     this.deps.refuseWrites();
-    const isValue = skipsValueLeases?.() ? options.isValue : undefined;
+    const isValue = skipsValueLeases ? options.isValue : undefined;
     const uncount = this.#count(name);
     let record: KeyRecord | undefined;
     let release: (() => void) | undefined;
@@ -104,7 +104,7 @@ export class CacheKeyWriter implements KeyCommitter {
       release ??= retention.hold(passingValue(hash));
     };
     return {
-      storage: { collectable: valuesAreCollectable?.() || undefined, isValue },
+      storage: { collectable: valuesAreCollectable || undefined, isValue },
       hold,
       earlyRecord: async (value) => {
         record = await this.#earlyRecord(name, value, options.details);

@@ -33,6 +33,7 @@ import { BodySenders } from '../threads/body-senders.js';
 import { bucketDirectory, hasLog } from './data-directory.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
+import { refuseOldNodes } from './release-gate.js';
 import type { Rollback } from './rollback.js';
 
 /** At shutdown the bucket gets this much longer, so that a database that is down cannot prevent the last objects. */
@@ -105,6 +106,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
           'such as another --etcd-prefix or --postgres-schema, or omit --store',
       );
     }
+    await refuseOldNodes({ config, logger, clock, random, kv: metadata.kv });
     const directory = bucketDirectory(data);
     await nodeFileSystem.makeDirectory(directory);
     const { freeBytes } = await diskSpaceOf(directory);

@@ -21,8 +21,8 @@ import { replicaBase } from '../../store/eviction/durable-lease-store.js';
 import type { Leases } from '../../store/eviction/leases.js';
 import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-phase-delete.js';
 import { cacheCapabilities, checkCacheSettings } from '../../store/replicated/placement/cache-settings.js';
-import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
-import { holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
+import { clientNodes } from '../../store/replicated/placement/client-nodes.js';
+import { holdsBlobs } from '../../store/replicated/placement/data-nodes.js';
 import { replicasOfSharedAddress, sharedReplicasOf } from '../../store/replicated/placement/doubtful-replicas.js';
 import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
@@ -239,12 +239,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     },
     swept: () => participant,
     take: (...blob) => cluster.admitting.write(...blob),
-    capabilities: [
-      supportsTwoPhaseDelete,
-      writesTombstones,
-      ...(isHolder ? [holdsBlobs] : []),
-      ...cacheCapabilities(config.cache?.keepSeconds),
-    ],
+    capabilities: [...(isHolder ? [holdsBlobs] : []), ...cacheCapabilities(config.cache?.keepSeconds)],
     fill: moves.fill,
     formsAt: moves.formsAt,
     storeChunkedWith: moves.storeChunkedWith,

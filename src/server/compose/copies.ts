@@ -6,12 +6,9 @@ import { localForms } from '../../store/copy/local-forms.js';
 import { clusterForms } from '../../store/replicated/read/cluster-forms.js';
 import type { Foundation } from './foundation.js';
 
-/** The capability of a node that takes its replicas as frames. */
-export const takesFrames = 'takes-frames';
-
 /** Undefined for a tier. */
 export function composeCopies(
-  { backend, nodeView }: Foundation,
+  { backend }: Foundation,
   savings: Savings | undefined,
 ): { readonly ofClients: CopyCalls; readonly ofNodes: CopyCalls } | undefined {
   if (savings === undefined || backend.savings === undefined) return undefined;
@@ -21,12 +18,7 @@ export function composeCopies(
   const ofNodes: CopyCalls = {
     forms: local,
     storeChunked: savings.storeChunked,
-    async acceptedForms() {
-      const { frames, chunks } = await savings.acceptedForms();
-      const replicas = replication === undefined ? [] : nodeView.nodes.list();
-      const allTakeFrames = replicas.every(({ capabilities }) => capabilities.includes(takesFrames));
-      return { frames: frames && allTakeFrames, chunks, trustsCopies };
-    },
+    acceptedForms: async () => ({ ...(await savings.acceptedForms()), trustsCopies }),
   };
   const forms = replication && clusterForms({ local, map: replication.map, formsAt: replication.formsAt });
   return { ofNodes, ofClients: { ...ofNodes, forms: forms ?? local } };

@@ -7,6 +7,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { Backend } from '../backend/backend.js';
 import type { NodeView } from '../backend/follow-nodes.js';
 import type { OpenedMetadata } from '../backend/open-metadata.js';
+import type { ReleaseGate } from '../backend/release-gate.js';
 import type { ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -22,6 +23,7 @@ export interface Foundation extends MainRuntime {
   readonly metadata: OpenedMetadata;
   readonly kv: KvStore;
   readonly nodeView: NodeView;
+  readonly releaseGate: ReleaseGate;
   readonly backend: Backend;
   readonly namespaces: NamespacesComposition;
   /** Undefined without an audit log. */

@@ -43,16 +43,12 @@ import { entryLimit } from '../backend/write-space.js';
 import type { ServerConfig } from '../config/config.js';
 import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
-import { olderNodes } from './savings.js';
 
 /** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */
 const idleUploadsBytesMax = 16_384 * mib;
 const idleUploadsCacheFraction = 0.05;
 /** How long the response to a tier's probe waits for the time of the last removal. */
 const removalTimeMillisecondsMax = 500;
-
-/** The capability of a node whose GC retains collectable blobs that cache keys reference. */
-export const keepsKeyValues = 'keeps-key-values';
 
 export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention' | 'unneededFinder'> {
   readonly removedBlobs: RemovedBlobs | undefined;
@@ -93,10 +89,6 @@ export function openUploads(
 export function composeGateways(deps: GatewaysDeps): Gateways {
   const { config, random, backend, store, retention, clock, countLookup, removedBlobs } = deps;
   const { keyRecords } = backend;
-  const { nodes } = deps.nodeView;
-  // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
-  const valuesAreCollectable = () =>
-    config.cache === undefined && nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const wholeBlobs = new WholeBlobs(deps.budget);
   const { rules } = deps.namespaces;
   const keyWriter: CacheKeyWriter = new CacheKeyWriter({
@@ -107,9 +99,9 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     sharesLog: () => backend.soleStore !== undefined,
     refuseWrites: deps.refuseWrites,
     clock,
-    valuesAreCollectable,
-    // A node of 0.2.0 lacks the RPC that replicates such a value.
-    skipsValueLeases: () => config.cache !== undefined && olderNodes(deps).length === 0,
+    // A cache evicts values like any standalone blob.
+    valuesAreCollectable: config.cache === undefined,
+    skipsValueLeases: config.cache !== undefined,
     wholeBlobs,
     removedBlobs,
     unneededFinder: deps.unneededFinder,

@@ -24,6 +24,7 @@ import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
 import { guardPermanentBlobs } from '../backend/permanent-blobs.js';
+import { ReleaseGate, refuseOldNodes, releaseCapabilities } from '../backend/release-gate.js';
 import { takesChunked } from '../backend/replicated-savings.js';
 import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
@@ -51,15 +52,13 @@ import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, openEvi
 import { whenCacheMustRestart } from './cache-losses.js';
 import { watchCertificates } from './certificates.js';
 import { clockPeers } from './cluster.js';
-import { takesFrames } from './copies.js';
-import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
+import { composeGateways, composeTierCalls } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, composeHistory, diskReporter, watchFiles } from './health.js';
-import { composeNames, countingNameChanges, indexesUploads } from './names.js';
+import { composeNames, countingNameChanges } from './names.js';
 import { openNamespaces } from './namespaces.js';
 import { openAuditLog } from './observers.js';
 import { composeRetention, composeTrust } from './retention.js';
-import { encodesBlobs } from './savings.js';
 
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
@@ -161,6 +160,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => tier?.stopSaving());
   const stackClosers = closers.reserve();
   closers.add(() => metadata.close());
+  // `openBucket` has done this before it began a session.
+  if (config.bucket === undefined) await refuseOldNodes({ ...common, kv });
 
   // Namespaces, accounts, and the keys that sign the tokens of users and nodes.
   for (const warning of accessWarnings(config.issuers)) logger.warn(warning);
@@ -185,6 +186,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const { nodes } = nodeView;
   closers.add(() => nodeView.close());
+  const releaseGate = new ReleaseGate({ ...common, nodeView, members: metadata.members });
+  closers.add(nodes.onChange(() => releaseGate.obstacle()));
+  if (engineOf(config).isShared) monitor.add(releaseGate.check);
   closers.add(() => agreedClock.close());
   const clockQueries = new ClockQueries({ kv, clock, rows: nodeView.rows, nodeId: config.nodeId });
   closers.add(clockQueries.serve());
@@ -207,6 +211,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     metadata,
     kv,
     nodeView,
+    releaseGate,
     backend,
     tier,
     closers,
@@ -406,10 +411,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       await retention.beforeJoin();
       await cluster.join(url, [
         ...(replication?.capabilities ?? []),
-        keepsKeyValues,
-        encodesBlobs,
-        takesFrames,
-        indexesUploads,
+        ...releaseCapabilities,
         ...(engineOf(config).isShared ? settingCapabilities(config) : []),
         ...(config.chunkSharing && config.sharesEdits ? [takesChunked] : []),
       ]);

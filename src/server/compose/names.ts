@@ -41,9 +41,6 @@ import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import type { Foundation } from './foundation.js';
 
-/** The capability of a node that maintains the `UploadIndex`. */
-export const indexesUploads = 'indexes-uploads';
-
 export interface NamesDeps
   extends Foundation,
     Pick<ConversionDeps, 'savings' | 'beginHold'>,
@@ -167,10 +164,6 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     index: deps.namespaces.uploadIndex,
   });
   closers.add(() => uploads.close());
-  const checkNodes = () =>
-    uploads.setOlderNodes(nodeView.nodes.list().some(({ capabilities }) => !capabilities.includes(indexesUploads)));
-  checkNodes();
-  closers.add(nodeView.nodes.onChange(checkNodes));
   const document = config.ui ? await readUiDocument() : undefined;
   uploads.startSweeping(tasks);
   streams.startSweeping();

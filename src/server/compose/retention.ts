@@ -50,7 +50,7 @@ import { version } from '../version.js';
 import type { KeyScanner } from './cache-keys.js';
 import { type CacheLossesDeps, settleCacheLosses } from './cache-losses.js';
 import type { Foundation } from './foundation.js';
-import { composeSavings, olderNodes } from './savings.js';
+import { composeSavings } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
 
@@ -299,8 +299,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   };
   const isMetadataWhole = () => trust.metadataDoubt === undefined && trust.state !== 'metadata-incomplete';
   const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
-  /** Whether another server's collector may not see this store's claims: it is too old, or the metadata has lost them. */
-  const mayMissClaims = () => engineOf(config).isShared && (olderNodes(deps).length > 0 || !isMetadataWhole());
+  /** Whether another server's collector may not see this store's claims: the metadata has lost them. */
+  const mayMissClaims = () => engineOf(config).isShared && !isMetadataWhole();
   const guardWriteOnce = composeWriteOnce(deps);
   return {
     store: guardWriteOnce(store),
@@ -311,7 +311,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     steps,
     startCollector,
     findHeld: async (blobs, areStandalone) =>
-      trust.vetoesDeletes || (hasChunkedBlobs() && mayMissClaims())
+      trust.vetoesDeletes || deps.releaseGate.obstacle() !== undefined || (hasChunkedBlobs() && mayMissClaims())
         ? [...blobs]
         : retaining.findHeld(blobs, areStandalone),
     async beforeJoin() {

@@ -15,9 +15,6 @@ const cacheWorkingFraction = 1 / 16;
 const shortSpaceCacheFraction = 0.6;
 const shortSpaceDiskFraction = 0.1;
 
-/** The capability of a node that reads compressed and chunked blobs, and whose collector knows chunk claims. */
-export const encodesBlobs = 'encodes-blobs';
-
 export interface SavingsComposeDeps extends Foundation {
   readonly store: BlobStore;
   readonly retaining: RetainingStore;
@@ -36,16 +33,8 @@ export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend
   });
 }
 
-/** The registered nodes that run an older release. */
-export function olderNodes({ nodeView }: Pick<Foundation, 'nodeView'>): string[] {
-  const nodes = nodeView.nodes.list();
-  return nodes.filter(({ capabilities }) => !capabilities.includes(encodesBlobs)).map(({ nodeId }) => nodeId);
-}
-
 function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
-  const { config, serving, metadata, nodeView, refuseWrites } = deps;
-  /** Members of release 0.1.0 do not register as nodes. Once there is none, none can join. */
-  let hasOldMembers = metadata.members !== undefined;
+  const { config, serving, nodeView, releaseGate, refuseWrites } = deps;
   return async () => {
     if (serving.reason !== undefined) return `${config.nodeId} accepts no writes`;
     try {
@@ -54,11 +43,9 @@ function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
       return (error as Error).message;
     }
     if (!engineOf(config).isShared) return undefined;
-    const members = hasOldMembers ? (await metadata.members!.list()).map(({ name }) => name) : [];
-    const unregistered = [...members, config.nodeId].filter((name) => nodeView.nodes.find(name) === undefined);
-    hasOldMembers &&= unregistered.length > 0;
-    const older = [...new Set([...olderNodes(deps), ...unregistered])].join(', ');
-    return older === '' ? undefined : `blobs stay plain until all servers run this release: upgrade ${older}`;
+    return nodeView.nodes.find(config.nodeId)
+      ? releaseGate.obstacle()
+      : `${config.nodeId} has not joined its cluster yet`;
   };
 }
 

@@ -6,11 +6,13 @@ import { placeholderToken } from '../../api/auth/credentials.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
+import { systemRandom } from '../../base/random.js';
 import { decodeText } from '../../base/text/decode-text.js';
 import type { UpstreamInfo } from '../../client/services/tier-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { hasUnknownAuthority } from '../../client/transport/connection-failure.js';
 import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
+import { refuseOldUpstream } from '../backend/release-gate.js';
 import type { ServerConfig, UpstreamConfig } from '../config/config.js';
 import { exposureOf } from '../config/exposure.js';
 import { loadAuthorities } from '../config/load-certificates.js';
@@ -42,8 +44,9 @@ export async function connectUpstream({ config, id, clock, saved }: ConnectUpstr
     refuseMissingToken(presented, info);
     accepted = info;
   };
+  const checkRelease = (url: string) => refuseOldUpstream({ clock, random: systemRandom }, url, { ca });
   const upstream = await Upstream.open(
-    { urls, id, clock, credentials, accept },
+    { urls, id, clock, credentials, accept, checkRelease },
     isSameAddress && saved?.refusal === undefined ? saved?.contact : undefined,
   ).catch((error: unknown) => {
     if (!(error instanceof UpstreamAway)) throw error;

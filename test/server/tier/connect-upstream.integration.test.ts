@@ -75,7 +75,7 @@ it('runs behind a proxy only if its upstream has accounts', async () => {
 it('refuses an upstream without TierService', async () => {
   const { baseUrl: url, stop } = await startRpcServer();
   onTestFinished(stop);
-  expect(await refusalOf(['--upstream', url])).toContain('before 0.3');
+  expect(await refusalOf(['--upstream', url])).toContain('a Cairn server that serves tiers');
 });
 
 it('refuses an upstream that lacks a gateway or rejects the token, and an open one on a public address', async () => {

@@ -49,8 +49,6 @@ export class MemoryCluster {
   readonly kv: LevelKv;
   readonly staleMarks: StaleMarks;
   readonly tombstones: Tombstones;
-  /** False simulates a cluster that contains a 0.2.0 node. */
-  recordsDeletions = true;
   placement: Placement;
   /** Nodes that are unreachable but still considered up. */
   readonly silent = new Set<string>();
@@ -149,9 +147,6 @@ export class MemoryCluster {
       isStale: (nodeId, partition) => this.#staleMarks.has(`${nodeId}/${partition}`),
       get withPreexistingBlobs() {
         return [...cluster.withPreexistingBlobs];
-      },
-      get recordsDeletions() {
-        return cluster.recordsDeletions;
       },
       revision: 0,
       placementRevision: 0,

@@ -1,5 +1,5 @@
 // Finds upload sessions by the names of their files, through a secondary index. A session and its entry are added and deleted
-// in one transaction, except by older releases. So lookups scan all sessions until `repair` has run without an older node.
+// in one transaction. Sessions from before 0.8.0 have no entries, so lookups scan all sessions until `repair` has run.
 
 import { allDone } from '../../../base/async/all-done.js';
 import { inBatches } from '../../../base/async/in-batches.js';
@@ -15,20 +15,8 @@ const sessionReadsConcurrencyMax = 64;
 
 export class UploadIndex {
   #isComplete = false;
-  #hasOlderNodes = false;
-  /** Counts the changes of `#hasOlderNodes`, which void a repair in progress. */
-  #generation = 0;
 
   constructor(private readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>) {}
-
-  /** Says whether a node may add sessions without entries. Returns true if the last such node has just gone. */
-  setOlderNodes(hasOlderNodes: boolean): boolean {
-    if (hasOlderNodes === this.#hasOlderNodes) return false;
-    this.#hasOlderNodes = hasOlderNodes;
-    this.#isComplete = false;
-    this.#generation++;
-    return !hasOlderNodes;
-  }
 
   /** The sessions of one file, the most recently active first. */
   async named(name: string): Promise<HeldUpload[]> {
@@ -60,7 +48,6 @@ export class UploadIndex {
   /** Adds the missing entries, and deletes those without a session. Sessions may change meanwhile. */
   async repair(): Promise<void> {
     const { kv } = this;
-    const generation = this.#generation;
     const stale = new Map<string, KeyValue>();
     for await (const entry of rowsIn(kv, prefixRange(uploadKeys.entries()))) stale.set(keyName(entry.key), entry);
     const unindexed = scanUploads(kv, '', (row) => !stale.delete(keyName(uploadKeys.entry(row))));
@@ -71,7 +58,7 @@ export class UploadIndex {
       const compares = batch.map((entry) => unchanged(entry.key, entry));
       await kv.txn({ compares, success: batch.map(({ key }) => ({ kind: 'delete', range: { start: key } })) });
     }
-    if (generation === this.#generation) this.#isComplete = !this.#hasOlderNodes;
+    this.#isComplete = true;
   }
 
   async #find(prefixes: readonly Uint8Array[], matches: RowFilter): Promise<FoundUploads> {

@@ -161,11 +161,6 @@ export class UploadSessions {
     void this.#sweeps.runNow();
   }
 
-  /** See `UploadIndex`. */
-  setOlderNodes(hasOlderNodes: boolean): void {
-    if (this.#index.setOlderNodes(hasOlderNodes)) this.#sweeps?.wake();
-  }
-
   /**
    * Throws `invalid_argument` for an invalid name, size or part size, `already_exists` if the name is taken and
    * `ifExists` is `fail`, and `failed_precondition` if `copiesMin` exceeds the replication factor.

@@ -35,7 +35,7 @@ export interface TwoPhaseDeletesDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
   readonly lag?: ReplicaLag;
-  /** The nodes that have clients. Fails with `failed_precondition` if a node does not support the protocol. */
+  /** The nodes that have clients. Fails with `failed_precondition` if one of them cannot be asked. */
   clientNodes(): Promise<readonly string[]>;
   nodeOf(nodeId: string): DeleteParticipant;
 }

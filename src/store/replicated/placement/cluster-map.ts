@@ -23,8 +23,6 @@ export interface ClusterMap {
   hasReported(nodeId: string, partition: number): boolean;
   /** Nodes that may have pre-existing blobs: blobs from before they joined, which are not replicated yet. */
   readonly withPreexistingBlobs: readonly string[];
-  /** False while a node of release 0.2.0 is registered, which deletes blobs without tombstones. */
-  readonly recordsDeletions: boolean;
   /** 0 for this node, 1 for others in its zone, 2 for all others. */
   distance(nodeId: string): number;
   /** Calls back after every change. Returns a function that unsubscribes. */

@@ -9,9 +9,6 @@ export const nodeDownMillisecondsMax = 15 * 60_000;
 /** The capability of a node with pre-existing blobs. It stores blobs locally until there is a placement. */
 export const holdsBlobs = 'holds-blobs';
 
-/** The capability of a node that writes a tombstone for each delete that it initiates. */
-export const writesTombstones = 'writes-tombstones';
-
 /** Nodes without the datanode role store blobs only if no node has that role. `now` is in milliseconds of Unix time. */
 export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[] {
   const isDataNode = ({ roles }: ClusterNode) => roles.includes('datanode');

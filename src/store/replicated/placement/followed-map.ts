@@ -3,9 +3,8 @@
 import { Listeners } from '../../../base/async/listeners.js';
 import type { NodeState } from '../../../cluster/cluster.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
-import { supportsTwoPhaseDelete } from './client-nodes.js';
 import type { ClusterMap } from './cluster-map.js';
-import { holdsBlobs, writesTombstones } from './data-nodes.js';
+import { holdsBlobs } from './data-nodes.js';
 import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';
 import { decodePlacement, type Placement, placementKey } from './placement.js';
 import { decodeStaleMarkKey, staleMarksPrefix } from './stale-marks.js';
@@ -97,14 +96,6 @@ export class FollowedMap implements ClusterMap {
   get withPreexistingBlobs(): readonly string[] {
     const nodes = this.deps.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return nodes.map(({ nodeId }) => nodeId);
-  }
-
-  get recordsDeletions(): boolean {
-    return this.deps.nodes
-      .list()
-      .every(
-        ({ capabilities }) => !capabilities.includes(supportsTwoPhaseDelete) || capabilities.includes(writesTombstones),
-      );
   }
 
   distance(nodeId: string): number {

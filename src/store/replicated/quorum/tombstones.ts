@@ -30,11 +30,11 @@ export type TombstoneKind = 'deleted' | 'collected';
 
 export interface TombstonesDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
-  readonly map: Pick<ClusterMap, 'placement' | 'isStale' | 'recordsDeletions'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'isStale'>;
   readonly random: Random;
 }
 
-/** Not under `cluster/`, which every node keeps in memory. Backups of every release omit `retain/`. */
+/** Not under `cluster/`, which every node keeps in memory. Backups omit `retain/`. */
 const prefix = 'retain/tombstones/';
 
 export class Tombstones {
@@ -62,13 +62,9 @@ export class Tombstones {
     }
   }
 
-  /**
-   * Returns the revisions of the blobs' tombstones, by `hashKey`. Nodes of release 0.2.0 delete without tombstones, so
-   * while one is in the cluster, every blob is reported as just deleted.
-   */
+  /** Returns the revisions of the blobs' tombstones, by `hashKey`. */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
-    const { kv, map } = this.deps;
-    if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
+    const { kv } = this.deps;
     const semaphore = new Semaphore(tombstoneReadsConcurrencyMax);
     const pages = await Promise.all(blobs.map((blob) => semaphore.run(() => kv.range({ start: keyOf(blob) }))));
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));

@@ -78,7 +78,7 @@ export async function* backfillPartition(
     if (isJoining) await unlessCanceled(deps.writesSettled([]), signal);
     if (currentReplicas !== undefined && !(await readStates(deps, partition, currentReplicas)).some(isCurrent))
       throw tooFewSources(partition);
-    const awaited = yield* fetchAndDelete(deps, partition, { sources, recording, isPartial, isJoining }, signal);
+    const awaited = yield* fetchAndDelete(deps, partition, { sources, recording, isJoining }, signal);
     await deps.keyRecords.backfill(partition, sources, signal);
     if (awaited !== undefined) throw awaited;
   } finally {
@@ -126,7 +126,6 @@ interface Backfill {
   readonly sources: readonly string[];
   readonly recording: Recording;
   /** Whether this node may have missed writes or deletes in the partition. */
-  readonly isPartial: boolean;
   readonly isJoining: boolean;
 }
 
@@ -134,7 +133,7 @@ interface Backfill {
 async function* fetchAndDelete(
   deps: MoveDeps,
   partition: number,
-  { sources, recording, isPartial, isJoining }: Backfill,
+  { sources, recording, isJoining }: Backfill,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<MoveProgress, CairnError | undefined> {
   const { map, local } = deps;
@@ -175,8 +174,7 @@ async function* fetchAndDelete(
     if (arePreexisting)
       await sendBlobs(deps, [...gone, ...(await findStandaloneHere(deps, staying, standalone))], signal);
     await replicateAgain(deps, partition, { window, found, isJoining, sources }, signal);
-    const mayDrop = !arePreexisting && (isPartial || map.recordsDeletions);
-    const deleted = mayDrop && gone.length > 0 ? await local.drop(gone, recording) : 0;
+    const deleted = !arePreexisting && gone.length > 0 ? await local.drop(gone, recording) : 0;
     progress = {
       examined: progress.examined + window.length,
       copied: progress.copied + copied.length,

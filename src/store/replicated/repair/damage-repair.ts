@@ -81,7 +81,7 @@ async function repairOne(deps: DamageRepairDeps, digest: Digest, signal: AbortSi
   const { hash } = digest;
   const recording = local.record(partitionAt(map, hash).index);
   try {
-    const isDeleted = map.recordsDeletions && (await findDeleted(deps, [hash])).size > 0;
+    const isDeleted = (await findDeleted(deps, [hash])).size > 0;
     if (!isDeleted && (await repairRecord(deps, digest, recording, signal))) return;
     const isIntact = !isDeleted && (await repairBlob(deps, hash, signal)).isIntact;
     const { replicas, joining } = partitionAt(map, hash).partition;

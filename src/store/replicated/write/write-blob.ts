@@ -140,15 +140,13 @@ async function stageAndReplicate(
   const replicasCount = map.placement.partitions.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreReplicas(replicasCount, options);
   const { expect, size, collectable, isValue, signal } = options;
-  // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
-  const otherStager = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + spoolFreeBytesMin;
-  let holder = (isShort ? otherStager() : undefined) ?? map.self;
+  let holder = (isShort ? nearestWriter(deps) : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
     nodes.call(holder, (store) => store.write(stream, { expect, size, collectable, isValue, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
-    const other = stream && otherStager();
+    const other = stream && nearestWriter(deps);
     if (stream === undefined || other === undefined) throw error;
     holder = other;
     return take(stream);

@@ -89,25 +89,14 @@ it('lists first the latest session of a file that has bytes, and deletes entries
   expect(await entryCount()).toBe(1);
 });
 
-it('sees what an older release adds and deletes, before, during and after an upgrade', async () => {
-  const { kv, index, sessions, addAsOlderRelease, names, entryCount } = await start();
-  const addAndFind = async (name: string) => {
-    await addAsOlderRelease([name]);
-    expect(await names({ name })).toEqual([name]);
-  };
-  await addAndFind('before the first repair');
+it('finds a session without an entry before and after a repair, and drops an entry without a session', async () => {
+  const { kv, sessions, addAsOlderRelease, names, entryCount } = await start();
+  await addAsOlderRelease(['old']);
+  expect(await names({ name: 'old' })).toEqual(['old']);
   await sessions.sweep();
-  sessions.setOlderNodes(true);
-  await addAndFind('after a downgrade');
-  await sessions.sweep();
-  await addAndFind('in a mixed cluster');
-  const repair = index.repair();
-  sessions.setOlderNodes(false);
-  await repair;
-  await addAndFind('behind a repair that began too early');
-  await sessions.sweep();
+  expect(await names({ name: 'old' })).toEqual(['old']);
   await kv.txn({ success: [{ kind: 'delete', range: prefixRange(uploadKeys.sessions()) }] });
-  expect([await names({ name: 'after a downgrade' }), await entryCount()]).toEqual([[], 4]);
+  expect([await names({ name: 'old' }), await entryCount()]).toEqual([[], 1]);
   await sessions.sweep();
   expect(await entryCount()).toBe(0);
 });

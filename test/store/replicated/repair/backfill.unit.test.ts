@@ -258,17 +258,13 @@ it('starts again if a node became a replica during the comparison', async () => 
   await cluster.close();
 });
 
-it.each([
-  { name: 'is kept, and the others are marked stale', recordsDeletions: true, want: [true, ['b/0', 'c/0']] },
-  { name: 'is dropped while a node of release 0.2.0 may have deleted it', recordsDeletions: false, want: [false, []] },
-])('a blob without a tombstone that a majority lacks $name', async ({ recordsDeletions, want }) => {
+it('keeps a blob without a tombstone that a majority lacks, and marks the others as stale', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
-  cluster.recordsDeletions = recordsDeletions;
   const { digest } = await cluster.stores.get('a')!.write(Buffer.from('the last copy'));
   await cluster.staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]);
   await cluster.readBehind();
   const [stat] = await (await backfill(cluster)).stat([digest.hash]);
-  expect([stat !== undefined, await cluster.readBehind()]).toEqual(want);
+  expect([stat !== undefined, await cluster.readBehind()]).toEqual([true, ['b/0', 'c/0']]);
   await cluster.close();
 });
 
