@@ -4,7 +4,6 @@
 
 import { resultWithin } from '../base/async/result-within.js';
 import type { AgreedTime, Clock } from '../base/clock.js';
-import { errorCode } from '../base/errors.js';
 import { healthLimits } from '../base/limits/health.js';
 import type { ClusterNode } from './node-rows.js';
 
@@ -19,7 +18,7 @@ export interface ClockPeers {
   others(): readonly Pick<ClusterNode, 'nodeId' | 'isOnline'>[];
   /** Calls back when `others` may have changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void;
-  /** In Unix milliseconds. Rejects with `unimplemented` if the node's release lacks the call. */
+  /** In Unix milliseconds. */
   timeOf(nodeId: string, signal: AbortSignal): Promise<number>;
   /** The same through the metadata. */
   indirectTimeOf(nodeId: string, signal: AbortSignal): Promise<number>;
@@ -124,7 +123,7 @@ export class AgreedClock {
     const readings = nodes.map(({ nodeId }) => {
       const asking = timeOf(nodeId, late.signal).then(
         (time) => time - clock.monotonic(),
-        (error: unknown) => (errorCode(error) === 'unimplemented' ? ('too old' as const) : undefined),
+        () => undefined,
       );
       return resultWithin(clock, millisecondsMax, asking);
     });

@@ -44,7 +44,7 @@ export class ClockQueries {
     return rows.onChange(respond);
   }
 
-  /** In Unix milliseconds. Waits until `signal` aborts for a node that has stopped, or whose release does not respond. */
+  /** In Unix milliseconds. Waits until `signal` aborts for a node that has stopped. */
   async timeOf(nodeId: string, signal: AbortSignal): Promise<number> {
     const { kv, rows } = this.deps;
     const name = clocksPrefix + nodeId;

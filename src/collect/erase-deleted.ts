@@ -66,9 +66,7 @@ export async function eraseDeleted(deps: EraseDeps, { deleteStandalone, signal }
   if (causes.length > 0) {
     throw new CairnError('failed_precondition', `deleted content may still be on a disk: ${causes.join('; ')}`);
   }
-  const remains = [...steps.unsweptNodes].map(
-    (nodeId) => `${nodeId} runs an older release, which keeps the staged bytes of ended uploads for up to ten minutes`,
-  );
+  const remains: string[] = [];
   if (standalone !== undefined && standalone.left.blobs > 0) {
     remains.push(`standalone blobs stay, although no key or name references them ${amount(standalone.left)}`);
   }
@@ -78,7 +76,7 @@ export async function eraseDeleted(deps: EraseDeps, { deleteStandalone, signal }
 /** Asks for a choice, if blobs of removed keys may be left. */
 function undecided(found: StandaloneBlobs, choice: StandaloneChoice | undefined): string | undefined {
   if (choice === 'all' || choice === 'none') return undefined;
-  const keep = 'or with `--delete-standalone none` to keep them (a client needs 0.11.0 for either)';
+  const keep = 'or with `--delete-standalone none` to keep them';
   if (found.removed.blobs > 0) {
     return `removed keys or git-lfs objects have left standalone blobs ${amount(found.removed)}: run it again with \`--delete-standalone removed\` to delete them, ${keep}`;
   }

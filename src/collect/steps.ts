@@ -26,8 +26,6 @@ export interface StepsDeps {
 /** Runs each step on all nodes concurrently. */
 export class Steps {
   readonly obstacles = new Set<string>();
-  /** The nodes whose releases lack the step `sweep-uploads`. Their own timers do that work. */
-  readonly unsweptNodes = new Set<string>();
   /** The first unexpected error. A node that is unreachable or full is only an obstacle. */
   failure: string | undefined;
   readonly #others;
@@ -52,14 +50,6 @@ export class Steps {
         results.set(node, result);
         if (result.obstacle !== undefined) this.obstacles.add((erases ? label : '') + result.obstacle);
       } catch (error) {
-        // An older release rejects a step that it does not know.
-        if (erases && ['unimplemented', 'invalid_argument'].includes(errorCode(error))) {
-          if (step === 'sweep-uploads' && nodeId !== undefined) this.unsweptNodes.add(nodeId);
-          else this.obstacles.add(`${label}its release cannot erase`);
-          return;
-        }
-        // A node of an older release has nothing to convert, and the other nodes report it.
-        if (errorCode(error) === 'unimplemented') return;
         if (isVital || this.options.signal?.aborted) throw error;
         const message = label + (error as Error).message;
         if (errorCode(error) === 'internal') this.failure ??= message;

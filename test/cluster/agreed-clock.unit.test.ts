@@ -7,7 +7,7 @@ import { settle } from '../support/time/settle.js';
 
 const day = 86_400_000;
 /** The error of a clock in days, or why it cannot be read. A clock in brackets can be read only through the metadata. */
-type Peer = number | [number] | 'unreachable' | 'offline' | 'old';
+type Peer = number | [number] | 'unreachable' | 'offline';
 
 async function begin(own: number, ...peers: Peer[]) {
   const [time, clocks] = [new ManualClock(), { own, peers }];
@@ -23,7 +23,7 @@ async function begin(own: number, ...peers: Peer[]) {
     async timeOf(nodeId) {
       const peer = clocks.peers[Number(nodeId)];
       if (typeof peer === 'number') return time.now() + peer * day;
-      throw new CairnError(peer === 'old' ? 'unimplemented' : 'unavailable', 'no time');
+      throw new CairnError('unavailable', 'no time');
     },
     async indirectTimeOf(nodeId) {
       const peer = clocks.peers[Number(nodeId)];
@@ -55,7 +55,7 @@ it.each<{ own: number; peers: Peer[]; want: unknown[] }>([
   { own: 0, peers: [[0]], want: [0, 0] },
   { own: 8, peers: [[0]], want: [8, 0] },
   { own: 8, peers: [[0], [0]], want: [0, 0] },
-  { own: 0, peers: ['offline', 'old'], want: [0, 0] },
+  { own: 0, peers: ['offline'], want: [0, 0] },
   { own: 0, peers: [2 ** -12, 2 ** -12], want: [0, 0] },
 ])('starts with the error $own beside $peers', async ({ own, peers, want }) => {
   expect((await begin(own, ...peers)).errors()).toEqual(want);

@@ -98,8 +98,6 @@ it.each<{ name: string; adapted: Adapted; want: string }>([
     want: 'b: no check',
   },
   { name: 'a node fails', adapted: failing('internal'), want: 'b: no good' },
-  { name: 'a node lacks the step', adapted: failing('invalid_argument'), want: 'b: its release' },
-  { name: 'a node lacks all steps', adapted: failing('unimplemented'), want: 'b: its release' },
 ])('fails if $name', async ({ adapted, want }) => {
   const server = await runServer({ adaptBackend: (backend) => ({ ...backend, ...adapted }) });
   expect(await erase(server, adapted.others)).toMatchObject(refusal(want));

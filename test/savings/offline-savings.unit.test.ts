@@ -13,7 +13,7 @@ import { localSavings } from '../../src/server/backend/local-backend.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { localForms } from '../../src/store/copy/local-forms.js';
-import { inferredForms, type StoredForms } from '../../src/store/copy/stored-forms.js';
+import type { StoredForms } from '../../src/store/copy/stored-forms.js';
 import { type Disk, emptyDisk } from '../fault/machine.js';
 import { compressibleBytes, named, openStoreOn, readBlob } from '../support/content/converted-blobs.js';
 import { openMemoryKv } from '../support/servers/retained.js';
@@ -102,15 +102,6 @@ it.each(['before', 'after'])('keeps the form of blobs that were converted %s the
   expect(await restored.store.usage()).toEqual(await server.local.usage());
   const { writer } = restored.store.encodings;
   expect(await listClaims(restored.kv)).toMatchObject([{ writer }, { writer }]);
-});
-
-it('keeps the chunks of a server that sends no frames', async () => {
-  const { server, convert, backUp, restore } = await start();
-  await convert(first, second);
-  await backUp({
-    forms: inferredForms(server.local, async (hash) => (await server.savings.claims.of(hash))[0]?.manifest),
-  });
-  expect((await restore(all)).store.encodings.chunkedCount).toBe(2);
 });
 
 it.each(['kept', 'lost'])('prunes only the chunks that no snapshot needs, with its claims %s', async (claims) => {

@@ -183,7 +183,7 @@ describe.each([
     expect(proxy.connectionCount).toBe(4);
   });
 
-  it('serves a node of an earlier release, which names no recipient', async () => {
+  it('serves a call that names no recipient', async () => {
     const connection = new GrpcConnection(addressOf(url), systemClock, { ca: authority.trusted });
     onTestFinished(() => connection.close());
     const call = { method: `/${ruleOf(AgentService.method.describe)}`, envelopes: emptyMessage };

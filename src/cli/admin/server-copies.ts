@@ -1,28 +1,20 @@
-// A running server as the source or the target of a copy. A server of an older release sends no frames, and takes only
-// plain blobs.
+// A running server as the source or the target of a copy.
 
 import { concurrently } from '../../base/async/concurrently.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import { hashKey, toDigest } from '../../base/digest.js';
+import type { Digest } from '../../base/digest.js';
+import { toDigest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { BlobStore, Collectable } from '../../base/store/blob-store.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { RemoteStore } from '../../client/remote-store.js';
-import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { type CopySource, lossIn } from '../../store/copy/copy-source.js';
 import type { CopyTarget } from '../../store/copy/copy-target.js';
-import { inferredForms, withFallback } from '../../store/copy/stored-forms.js';
 
 /** Concurrent downloads from a target that does not verify its own copies. */
 const verifyingReadsConcurrencyMax = 8;
 
 export async function sourceAt(client: CairnClient, signal: AbortSignal): Promise<CopySource> {
   const store = new RemoteStore({ client, durability: 'disk' });
-  let manifests: Promise<ReadonlyMap<string, Manifest>> | undefined;
-  const claimedManifest = async (hash: BlobHash) => {
-    manifests ??= claimedManifests(client);
-    return (await manifests).get(hashKey(hash));
-  };
   /** Only this client notices bytes that have their checksums but not their hash, so it asks the server to verify them. */
   const reportDamage = async (digests: readonly Digest[], error: unknown): Promise<never> => {
     const hashes = errorCode(error) === 'corrupt' ? digests.map(({ hash }) => hash) : [];
@@ -41,16 +33,8 @@ export async function sourceAt(client: CairnClient, signal: AbortSignal): Promis
         await reportDamage([digest], error);
       }
     },
-    forms: withFallback(await client.copies({ signal }), inferredForms(store, claimedManifest)),
+    forms: await client.copies({ signal }),
   };
-}
-
-/** By the blob's `hashKey`. */
-async function claimedManifests(client: CairnClient): Promise<ReadonlyMap<string, Manifest>> {
-  const { allClaims } = await import('../../savings/claim-rows.js');
-  const manifests = new Map<string, Manifest>();
-  for await (const { blob, manifest } of allClaims(await client.metadata())) manifests.set(hashKey(blob), manifest);
-  return manifests;
 }
 
 export async function targetAt(
@@ -60,7 +44,7 @@ export async function targetAt(
   const store = new RemoteStore({ client, durability: 'disk' });
   const copies = await client.copies({ signal });
   const { frames, chunks, trustsCopies } = await copies.acceptedForms().catch((error: unknown) => {
-    // A writer that is no admin may still restore a tree.
+    // A tree may be restored through a tier, and by a writer that is no admin.
     if (!['unimplemented', 'permission_denied'].includes(errorCode(error))) throw error;
     return { frames: false, chunks: false, trustsCopies: false };
   });

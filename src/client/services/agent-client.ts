@@ -185,23 +185,12 @@ export class AgentClient {
   }
 
   async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
-    const { notes } = await orIfUnimplemented(this.#service.listOwnNotes(after === undefined ? {} : { after }), {
-      notes: [],
-    });
+    const { notes } = await this.#service.listOwnNotes(after === undefined ? {} : { after });
     return notes.map(({ key, content }) => ({ key: toHash(key), bytes: content }));
   }
 
   async findCacheKeys(blobs: readonly BlobHash[]) {
-    const pending = this.#service.findReferences({ hashes: [...blobs] });
-    const { references } = await orIfUnimplemented(pending, { references: [] });
+    const { references } = await this.#service.findReferences({ hashes: [...blobs] });
     return references.map(({ hash, namespace, key }) => ({ blob: toHash(hash), namespace, key }));
   }
-}
-
-/** Returns `nothing` if the node runs a release that predates key records. */
-function orIfUnimplemented<T, Nothing>(response: Promise<T>, nothing: Nothing): Promise<T | Nothing> {
-  return response.catch((error: unknown) => {
-    if (errorCode(error) === 'unimplemented') return nothing;
-    throw error;
-  });
 }

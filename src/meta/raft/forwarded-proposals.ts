@@ -17,7 +17,7 @@ export interface ForwardedProposalsDeps {
 }
 
 export class ForwardedProposals {
-  /** For each peer whose open stream says that it takes proposals: those that wait for it, by id. */
+  /** For each peer with an open stream: the proposals that wait for it, by id. */
   readonly #waiting = new Map<NodeId, Map<number, PromiseWithResolvers<Uint8Array>>>();
   /** Starts at random, because an outcome may be meant for an earlier process of this node. */
   #nextId: number;
@@ -53,14 +53,14 @@ export class ForwardedProposals {
   }
 
   /** Call this for each new stream from a peer, and the returned function at its end. */
-  opened(from: NodeId, takesProposals: boolean): () => void {
+  opened(from: NodeId): () => void {
     const close = () => {
       this.fail(from);
       this.#waiting.delete(from);
     };
     close();
     const waiting = new Map();
-    if (takesProposals) this.#waiting.set(from, waiting);
+    this.#waiting.set(from, waiting);
     return () => {
       if (this.#waiting.get(from) === waiting) close();
     };

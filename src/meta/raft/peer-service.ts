@@ -154,7 +154,7 @@ export function peerService(host: PeerHost): PeerHandlers {
       take({ hail, messages, forwarded }) {
         if (open === undefined) {
           const peer = greet(hail);
-          open = { peer, hail: hail!, close: host.requests.forwarded.opened(peer.id, hail!.takesProposals) };
+          open = { peer, hail: hail!, close: host.requests.forwarded.opened(peer.id) };
         }
         const { peer } = open;
         // The sender may have been removed since its last request.
@@ -252,11 +252,10 @@ function changesOf({ changes }: ChangeMembersRequest): MemberRequest[] {
     if (member === undefined) throw refused('invalid_argument', 'a change must name a member');
     const name = changeKinds.get(kind);
     if (name === undefined) throw refused('invalid_argument', `unknown change kind ${kind}`);
-    // A node that sends no version runs the first release.
     return {
       kind: name,
       member: memberOf(member),
-      versionMax: Math.max(versionMax, firstVersion),
+      versionMax,
       expectedIds: expectedMemberIds.map(safeNumber),
     };
   });

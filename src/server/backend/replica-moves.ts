@@ -7,12 +7,10 @@ import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { RecoveryDeps } from '../../cluster/recovery.js';
-import { sharesAddress } from '../../cluster/shared-addresses.js';
 import type { KvStore } from '../../meta/kv.js';
-import { claimsOf } from '../../savings/claim-rows.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { StoreChunked } from '../../store/copy/copy-target.js';
-import { inferredForms, type StoredForms, withFallback } from '../../store/copy/stored-forms.js';
+import type { StoredForms } from '../../store/copy/stored-forms.js';
 import { dataNodes, holdsBlobs } from '../../store/replicated/placement/data-nodes.js';
 import { backfillPartition, type MoveDeps } from '../../store/replicated/repair/backfill.js';
 import { repairDamage } from '../../store/replicated/repair/damage-repair.js';
@@ -63,10 +61,7 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
   };
   const formsAt = (nodeId: string): StoredForms => {
     const call = <T>(request: (forms: StoredForms) => Promise<T>) =>
-      stores.call(nodeId, (store) => {
-        const inferred = inferredForms(store, async (hash) => (await claimsOf(kv, hash))[0]?.manifest);
-        return request(withFallback(deps.copiesOf(nodeId), inferred));
-      });
+      stores.call(nodeId, () => request(deps.copiesOf(nodeId)));
     return {
       describe: (digests) => call((forms) => forms.describe(digests)),
       readFrames: (pieces) => call((forms) => forms.readFrames(pieces)),
@@ -97,11 +92,6 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
         { blob: formatHash(hash) },
         'keeping a deleted blob that seems to have been stored again: if no client has stored it, delete it again',
       ),
-    sharesAddress(nodeId) {
-      const url = nodes.find(nodeId)?.url;
-      const expected = nodes.list().filter((node) => node.url === url && isExpected(node.nodeId));
-      return sharesAddress(expected, nodeId);
-    },
     async writesSettled(blobs) {
       const { placementRevision } = map;
       // An offline node has no writes in flight.

@@ -8,7 +8,7 @@ const subject = 'old versions, unfinished uploads and deleted objects';
 const explanations: Readonly<Record<ClockDoubt, Pick<Finding, 'message' | 'advice'>>> = {
   unread: {
     message: `${subject} do not expire, because this node can compare its clock with no other, by a call or through the metadata`,
-    advice: 'start the other nodes, repair the network to them, or upgrade them to this release',
+    advice: 'start the other nodes, or repair the network to them',
   },
   disputed: {
     message: `${subject} expire only by the earliest clock, because the clocks of the nodes disagree, and none has a majority`,

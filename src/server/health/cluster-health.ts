@@ -15,7 +15,6 @@ import {
   type HealthReport,
   healthReport,
 } from '../../base/monitoring/health.js';
-import { wrongNode } from '../../base/network/recipient.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { peerCertificateProblem } from '../../client/transport/connection-failure.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
@@ -27,7 +26,6 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { RaftNode } from '../../meta/raft/raft-node.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
-import { hasSizeLimit } from '../config/shared-settings.js';
 import { brokenLinks, type LinkReports, linkConditions } from './broken-links.js';
 import type { HealthMonitor } from './health-monitor.js';
 import {
@@ -63,7 +61,7 @@ export interface ClusterHealthDeps {
   readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
-  /** Fetches a node's conditions and current time, and the id of the responder. Rejects if the node does not respond. */
+  /** Fetches a node's conditions and current time. Rejects if the node does not respond. */
   healthOf(nodeId: string, signal: AbortSignal, options: HealthQuery): Promise<NodeHealth>;
 }
 
@@ -75,7 +73,6 @@ interface HealthQuery {
 interface NodeHealth {
   readonly conditions: readonly Condition[];
   readonly time?: number;
-  readonly nodeId?: string;
   readonly brokenLinks?: readonly BrokenLink[];
 }
 
@@ -166,7 +163,7 @@ export class ClusterHealth implements ClusterHealthSource {
 
   localBrokenLinks(): Promise<BrokenLink[]> {
     return this.#linkTrial.run('', () =>
-      this.#tryLinks(this.#others().filter((node) => node.isOnline && this.#isCheapToAsk(node))),
+      this.#tryLinks(this.#others().filter((node) => node.isOnline)),
     );
   }
 
@@ -186,11 +183,6 @@ export class ClusterHealth implements ClusterHealthSource {
     return broken;
   }
 
-  /** A server before 0.9.0 would probe the bucket for each call. */
-  #isCheapToAsk(node: ClusterNode): boolean {
-    return !this.deps.isOnBucket || hasSizeLimit(node) !== undefined;
-  }
-
   async report(): Promise<HealthReport> {
     const [round, ofOffline] = await Promise.all([this.#query(), this.#diagnoseOffline()]);
     return this.#reportOf(round, ofOffline.responses);
@@ -202,10 +194,9 @@ export class ClusterHealth implements ClusterHealthSource {
    */
   async localReport(): Promise<HealthReport> {
     const { nodeId, nodes, monitor, clock } = this.deps;
-    const isAsked = (node: ClusterNode) => this.#isCheapToAsk(node);
     if (this.#linkCheck === undefined || clock.monotonic() - this.#linkCheck.at >= linkCheckMilliseconds) {
       for (const known of this.#links.keys()) if (nodes.find(known) === undefined) this.#links.delete(known);
-      const offline = this.#others().filter((node) => !node.isOnline && isAsked(node));
+      const offline = this.#others().filter((node) => !node.isOnline);
       const done = Promise.all([
         this.localBrokenLinks(),
         this.#queryNodes(offline, healthLimits.healthPeerMillisecondsMax, { withoutConditions: true }),
@@ -221,7 +212,7 @@ export class ClusterHealth implements ClusterHealthSource {
     for (const node of this.#others()) {
       const { nodeId: other, isOnline } = node;
       const presumed = isOnline ? [] : undefined;
-      const found = isAsked(node) && this.#links.has(other) ? this.#links.get(other) : presumed;
+      const found = this.#links.has(other) ? this.#links.get(other) : presumed;
       if (found !== undefined) (isOnline ? ofOnline : ofOffline).set(other, found);
     }
     return this.#reportOf({ responses: ofOnline, links: new Map([[nodeId, this.#brokenLinks]]) }, ofOffline);
@@ -293,7 +284,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const responds = (name: string) => hasResponded(responses, name);
     const hasLeft = (nodeId: string) => members?.every(({ name }) => name !== nodeId) === true;
     // The others try the nodes that are online, which a stale list does not tell.
-    const tried = nodes.list().filter((node) => rows.isCurrent && node.isOnline && this.#isCheapToAsk(node));
+    const tried = nodes.list().filter((node) => rows.isCurrent && node.isOnline);
     const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
     return {
       nodes: nodes.list(),
@@ -367,9 +358,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const skew = { ...degraded, code: 'clock_skew', advice: 'synchronize the clocks, for example with NTP' };
     try {
       const response = await healthOf(node.nodeId, signal, query);
-      const { conditions: own, time = clock.now(), nodeId: responder, brokenLinks } = response;
-      // A node of release 0.8.0 or earlier responds to a call for any recipient.
-      if (responder && responder !== node.nodeId) throw wrongNode(node.nodeId, responder);
+      const { conditions: own, time = clock.now(), brokenLinks } = response;
       const difference = Math.abs(time - clock.now());
       if (difference <= healthLimits.clockSkewMillisecondsMax) return { own, brokenLinks, ofLink: [] };
       const message = `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}`;

@@ -184,14 +184,11 @@ export class SessionKeyRecords implements KeyRecordStore {
     return placed?.row.keyRecord && `${placed.object.name}/${placed.row.offset}`;
   }
 
-  /**
-   * False while absent blobs may come back: the bucket and the metadata differ, or a guest may be rebuilding. Also false
-   * beside a node of release 0.2.0, which writes keys regardless of pending deletes.
-   */
+  /** False while absent blobs may come back: the bucket and the metadata differ, or a guest may be rebuilding. */
   get mayDrop(): boolean {
     const { fence, commitLog } = this.deps;
-    const { difference, sessions, servers, olderNodes } = commitLog;
-    return fence.isTrusted && difference.missing === 0 && sessions.length === servers.length && olderNodes.length === 0;
+    const { difference, sessions, servers } = commitLog;
+    return fence.isTrusted && difference.missing === 0 && sessions.length === servers.length;
   }
 
   /** See `LocalKeyRecordStore.drop`. Drops nothing unless `mayDrop`. */

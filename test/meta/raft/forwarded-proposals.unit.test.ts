@@ -5,7 +5,7 @@ import { ForwardedProposals } from '../../../src/meta/raft/forwarded-proposals.j
 
 const [leader, other] = [1, 2];
 
-function follower(takesProposals = true) {
+function follower() {
   const sent: Forwarded[] = [];
   const timers = new Set<() => void>();
   const proposals = new ForwardedProposals({
@@ -19,7 +19,7 @@ function follower(takesProposals = true) {
     send: (_, item) => sent.push(item) > 0,
     serve: async (command) => command,
   });
-  const close = proposals.opened(leader, takesProposals);
+  const close = proposals.opened(leader);
   const outcome = proposals.propose(leader, Uint8Array.of(0), { signal: new AbortController().signal, timeoutMs: 1 });
   return { proposals, sent, timers, close, outcome };
 }
@@ -33,13 +33,9 @@ it('takes only the outcome that its leader sends to this process', async () => {
   expect([await outcome, timers.size]).toEqual([Uint8Array.of(3), 0]);
 });
 
-it('sends nothing to a leader of an older release', () => {
-  expect(follower(false)).toMatchObject({ outcome: undefined, sent: [] });
-});
-
 it.each<[string, (node: ReturnType<typeof follower>) => unknown, string]>([
   ["the leader's stream ends", ({ close }) => close(), 'unavailable'],
-  ['the leader opens another stream', ({ proposals }) => proposals.opened(leader, true), 'unavailable'],
+  ['the leader opens another stream', ({ proposals }) => proposals.opened(leader), 'unavailable'],
   ['its own stream ends', ({ proposals }) => proposals.fail(leader), 'unavailable'],
   ['its time is over', ({ timers: [timer] }) => timer!(), 'timeout'],
 ])('fails a proposal when %s', async (_, end, code) => {

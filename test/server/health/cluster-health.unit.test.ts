@@ -58,10 +58,8 @@ it.each([
   },
 );
 
-it.each<{ name: string; healthOf: ClusterHealthDeps['healthOf'] }>([
-  { name: 'refuses the call', healthOf: () => Promise.reject(wrongNode('b', 'c')) },
-  { name: 'is too old to refuse it', healthOf: async () => ({ conditions: [], nodeId: 'c' }) },
-])("names the node that responds at another node's address and $name", async ({ healthOf }) => {
+it("names the node that responds at another node's address", async () => {
+  const healthOf = () => Promise.reject(wrongNode('b', 'c'));
   expect((await withOfflineNode(healthOf).report()).conditions).toMatchObject([
     { code: 'wrong_node', node: 'b', message: expect.stringContaining('reached node c') },
     { code: 'node_offline', node: 'b', message: 'the node is offline' },

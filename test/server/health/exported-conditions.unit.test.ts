@@ -96,12 +96,6 @@ it('a healthy cluster exports no condition', async () => {
   expect(await exportedIn({})).toEqual([]);
 });
 
-it('does not call a server of an older release on a bucket, which would send a probe', async () => {
-  expect(await exportedIn({ healthOf: failing(undefined), deps: { isOnBucket: true, map: () => undefined } })).toEqual(
-    [],
-  );
-});
-
 it.each(Object.entries(ofCluster))('the metrics have %s', async (code, situation) => {
   expect(await exportedIn(situation)).toContain(code);
 });

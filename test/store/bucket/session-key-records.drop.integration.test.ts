@@ -117,15 +117,6 @@ describe('a key survives', () => {
       expect(await dropAll(store)).toBe(0);
     }));
 
-  it('while a node of release 0.2.0 runs', () =>
-    withTurningNodes(async (nodes) => {
-      const store = await nodes.start();
-      expect(store.dropsKeyRecords).toBe(true);
-      await nodes.kv.txn({ success: [{ kind: 'put', key: sessionKey('z'.repeat(16)), value: textKey('ready old') }] });
-      await store.keyRecords.write([alias]);
-      expect(store.dropsKeyRecords).toBe(false);
-    }));
-
   it("while its blob's object is lost, since that may be undeleted", () =>
     withTurningNodes(async (nodes) => {
       const first = await nodes.start();

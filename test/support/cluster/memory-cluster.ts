@@ -101,7 +101,7 @@ export class MemoryCluster {
   /** The dependencies for backfill and hand-off on node `self`. */
   moveDepsAt(
     self: string,
-    known: Partial<Pick<MoveDeps, 'isExpected' | 'sharesAddress' | 'hasPreexistingBlobs' | 'writesSettled'>> = {},
+    known: Partial<Pick<MoveDeps, 'isExpected' | 'hasPreexistingBlobs' | 'writesSettled'>> = {},
   ): MoveDeps {
     const map = this.mapAt(self);
     return {
@@ -120,7 +120,6 @@ export class MemoryCluster {
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       isExpected: () => true,
-      sharesAddress: () => false,
       hasPreexistingBlobs: () => false,
       writesSettled: async () => {},
       ...known,

@@ -298,7 +298,6 @@ export class SimulatedCluster {
       readMany: (nodeId, digests) => nodes.call(nodeId, (store) => readEach(store, digests)),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       hasPreexistingBlobs: () => false,
-      sharesAddress: () => false,
       onInPlace: async () => {},
       isExpected: (nodeId) => ![undefined, 'lost'].includes(this.machines.get(nodeId)?.use),
       writesSettled: async (blobs) => {

@@ -5,7 +5,6 @@ import { type Clock, sleep } from '../../../base/clock.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
-import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
 import { entryBytes } from '../format/log-object.js';
@@ -15,16 +14,12 @@ import type { RunSizes } from '../index/partitions.js';
 import { RunReader } from '../index/run-reader.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
-import type { OpenReads } from '../log/open-reads.js';
-import { doAllRetireRuns } from './retired-runs.js';
 import type { RunWriter } from './run-writer.js';
 
 export interface IndexLoadDeps {
-  readonly kv: Pick<KvStore, 'range'>;
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly commitLog: Pick<CommitLog, 'runs'>;
   readonly rows: ObjectRows;
-  readonly reads: Pick<OpenReads, 'begin'>;
   readonly runWriter: Pick<RunWriter, 'discard'>;
   readonly sizes: RunSizes;
   readonly clock: Clock;
@@ -39,13 +34,11 @@ export interface IndexLoadDeps {
 }
 
 export class IndexLoad {
-  #releaseRuns = () => {};
-
   constructor(private readonly deps: IndexLoadDeps) {}
 
   /** Makes the empty catalog load lazily, unless the sorted runs cover too few of the registered objects. */
   async begin(registered: readonly ObjectRow[]): Promise<void> {
-    const { objects, commitLog, rows, reads, runWriter, sizes, signal, onSessionLost } = this.deps;
+    const { objects, commitLog, rows, runWriter, sizes, signal, onSessionLost } = this.deps;
     const onDamaged = async (run: RunRow, error: unknown) => {
       await runWriter.discard(run, error);
       // The next session reads the run's log objects instead.
@@ -55,7 +48,6 @@ export class IndexLoad {
     const uncovered = registered.filter(({ name }) => loader.findCovered(name) === undefined);
     const uncoveredCount = uncovered.reduce((sum, { contentsBytes }) => sum + contentsBytes / entryBytes, 0);
     if (uncovered.length === registered.length || uncoveredCount > sizes.deferredEntriesMax / 2) return;
-    if (!(await doAllRetireRuns(this.deps.kv))) this.#releaseRuns = reads.begin();
     rows.catalog.beginLazyLoad(loader);
   }
 
@@ -65,7 +57,6 @@ export class IndexLoad {
     const began = clock.monotonic();
     const onLoaded = () => {
       rows.endLazyLoad();
-      this.#releaseRuns();
       this.deps.onLoaded();
       const seconds = Math.round((clock.monotonic() - began) / 1000);
       report('info', 'loaded the blob index', { blobs: rows.catalog.usage.blobs, seconds });

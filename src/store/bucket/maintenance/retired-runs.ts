@@ -49,11 +49,6 @@ export async function isRetired(kv: Pick<KvStore, 'get'>, object: string): Promi
   return (await kv.get(textKey(retiredPrefix + object.slice(0, object.lastIndexOf('/'))))) !== undefined;
 }
 
-/** False while a server of an older release runs, which deletes runs by the watermark alone. */
-export async function doAllRetireRuns(kv: Metadata): Promise<boolean> {
-  return (await rowsUnder(kv, sessionsPrefix)).every(({ value }) => decodeSession(value).index !== undefined);
-}
-
 function rowsUnder(kv: Metadata, prefix: string): Promise<readonly KeyValue[]> {
   return readRows(kv, prefixRange(textKey(prefix)));
 }

@@ -43,14 +43,12 @@ export interface MoveDeps extends FetchBlobsDeps, SendBlobsDeps, DeletedBlobsDep
   readonly random: Random;
   /** Whether this node may have blobs from before the placement, which no other node knows about. */
   hasPreexistingBlobs(): boolean;
-  /** Whether another node may respond at this node's address. */
-  sharesAddress(nodeId: string): boolean;
 }
 
 /**
  * Yields its progress. Returns the metadata revision from which the replica is current, or undefined if the backfill
  * must be repeated because the node missed a change or the replicas changed. Fails with `unavailable` if a required
- * node does not respond, or shares its address.
+ * node does not respond.
  */
 export async function* backfillPartition(
   deps: MoveDeps,
@@ -63,12 +61,6 @@ export async function* backfillPartition(
   // A joining node needs a stale mark too, to detect the writes that it misses from now on.
   const isPartial = isJoining || map.isStale(self, partition);
   const sources = findSources(map, partition);
-  // A node of release 0.8.0 responds in place of another. This node would then count as current although it lacks
-  // blobs, and their holder would take that as proof of a delete.
-  const ambiguous = sources.find((nodeId) => deps.sharesAddress(nodeId));
-  if (ambiguous !== undefined) {
-    throw new CairnError('unavailable', `cannot backfill from ${ambiguous} while another node has the same address`);
-  }
   const currentReplicas = findCurrentReplicas(map, partition, sources);
   const backfillId = uniqueName(random);
   if (isPartial) await staleMarks.beginBackfill({ nodeId: self, partition }, backfillId);

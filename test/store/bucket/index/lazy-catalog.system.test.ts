@@ -137,24 +137,18 @@ it('draws no conclusion from the rows that it has not loaded, and reports its st
     expect(await indexLoadCheck(loaded).read(false)).toEqual([]);
   }));
 
-it.each([
-  { name: 'keeps only its sorted runs from being deleted', hasOlderServer: false },
-  { name: 'keeps all objects beside a server of an older release', hasOlderServer: true },
-])('during its load, $name', ({ hasOlderServer }) =>
+it('during its load, keeps only its sorted runs from being deleted', () =>
   withTurningNodes(async (nodes, clock) => {
     const random = seededRandom(1);
     const { writer, digests } = await fill(nodes, random);
     const [runs, needed] = [await registeredRuns(nodes), runObjects(nodes)];
-    const older = { kind: 'put', key: sessionKey('older'), value: textKey('loading older server encoded') } as const;
-    if (hasOlderServer) await nodes.kv.txn({ success: [older] });
     const loaded = await whileLoading(nodes, async () => {
-      await nodes.kv.txn({ success: [{ kind: 'delete', range: { start: older.key } }] });
       await Promise.all(Array.from({ length: 200 }, () => writer.write(random.bytes(20))));
       const { digest } = await writer.write(random.bytes(bucketLimits.sharedObjectBlobBytesMax + 1));
       await writer.delete([digest.hash]);
       await sleep(clock, 20_000);
       expect(await registeredRuns(nodes)).not.toContain(runs[0]);
-      expect([...nodes.objects.keys()].some((name) => name.startsWith('large/'))).toBe(hasOlderServer);
+      expect([...nodes.objects.keys()].some((name) => name.startsWith('large/'))).toBe(false);
       // To an orphan scan, the run now belongs to an ended session.
       await writer.close();
       const next = await nodes.start(eager);

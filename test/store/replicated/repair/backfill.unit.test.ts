@@ -302,31 +302,6 @@ it('reports a blob that it keeps despite a tombstone, and no other', async () =>
   await cluster.close();
 });
 
-it('stays stale while its sources share an address, so that the only holder of a blob that was stored again keeps it', async () => {
-  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
-  const bytes = Buffer.from('stored twice');
-  const { digest } = await cluster.storeAt('a').write(bytes, { copiesMin: 3 });
-  await cluster.storeAt('a').delete([digest.hash]);
-  await cluster.stores.get('c')!.write(bytes);
-  await cluster.staleMarks.mark(() => names.map((nodeId) => ({ nodeId, partition: 0 })));
-  const run = async (deps: MoveDeps) => {
-    await cluster.readBehind();
-    for await (const _ of backfillPartition(deps, 0));
-  };
-  // The calls for c reach b. Only a knows of shared addresses: b and c stand for nodes of release 0.8.0.
-  const of = (nodeId: string) => cluster.stores.get(nodeId === 'c' ? 'b' : nodeId)!;
-  const nodes = new NodeStores({ of, clock: systemClock });
-  const corrected = cluster.moveDepsAt('a', { sharesAddress: (nodeId) => nodeId !== 'a' });
-  const refusal = await run({ ...corrected, nodes }).catch(errorCode);
-  await run({ ...cluster.moveDepsAt('b'), nodes });
-  await run(cluster.moveDepsAt('c'));
-
-  for (const name of names) await run(cluster.moveDepsAt(name));
-  for (const store of cluster.stores.values()) expect(await store.list({ limit: 10 })).toEqual([digest]);
-  expect([refusal, await cluster.readBehind()]).toEqual(['unavailable', []]);
-  await cluster.close();
-});
-
 it('keeps the last copy of a blob that was stored again, although it has become stale since', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const bytes = Buffer.from('stored twice');
