@@ -139,10 +139,7 @@ export class TierCalls implements ForwardedCalls {
     const { upstream, keyRecords } = this.deps;
     const key = recordKeyOf(name);
     const bytes = encodeCacheKey({ ...name, blob: undefined, details: {}, writtenAt: 0 });
-    const existed = await upstream.call(async ({ tier, hasValueCalls }) => {
-      const mayExist = hasValueCalls || (await tier.readKeys([key])).records[0]!.value !== undefined;
-      return (await tier.deleteKey({ key, bytes }, callers)) && mayExist;
-    });
+    const existed = await upstream.call(({ tier }) => tier.deleteKey({ key, bytes }, callers));
     await keyRecords.learn([recordOfKey(name, undefined)]);
     return existed;
   }

@@ -233,13 +233,8 @@ export class TierWrites {
     const { removedAt } = this.deps.keyRecords;
     const values = blobs.map(({ name, bytes }) => ({ name: messageOf(name), content: bytes }));
     try {
-      const records = await upstream.call(async (link, linked) => {
-        const stored = await link.tryValueCall((tier) => tier.writeValues(values, linked));
-        if (stored !== undefined) return blobs.map(({ name }, index) => ({ ...stored[index]!, key: keyOf(name) }));
-        for (const outcome of await this.#sendMany(link, blobs, { signal: linked }))
-          if (outcome instanceof CairnError) throw outcome;
-        return nameStoredBlobs(link, blobs);
-      }, signal);
+      const stored = await upstream.call(({ tier }, linked) => tier.writeValues(values, linked), signal);
+      const records = blobs.map(({ name }, index) => ({ ...stored[index]!, key: keyOf(name) }));
       await this.#learn(blobs, records, removedAt);
       return blobs.map(({ digest }) => ({ digest, existed: false, durability: upstream.contact.info.durability }));
     } catch (error) {
@@ -293,15 +288,16 @@ async function send(
   body: UploadBody,
   { name, expect, size, copiesMin, signal }: TierWriteOptions & { readonly signal: AbortSignal },
 ): Promise<{ existed: boolean; records: UpstreamRecord[] }> {
-  const stored =
-    name && (await link.tryValueCall((tier) => tier.uploadValue(messageOf(name), size, body.pieces(), signal)));
-  if (name && stored) return { existed: false, records: [{ ...stored, key: keyOf(name) }] };
+  if (name) {
+    const stored = await link.tier.uploadValue(messageOf(name), size, body.pieces(), signal);
+    return { existed: false, records: [{ ...stored, key: keyOf(name) }] };
+  }
   const digest = expect?.size === undefined ? await body.readToEnd() : toDigest(expect.hash, expect.size);
   const existed = await link.transfers.upload(digest, body.pieces(), { copiesMin, signal });
-  return { existed, records: name ? await nameStoredBlobs(link, [{ name, digest }]) : [] };
+  return { existed, records: [] };
 }
 
-/** Writes the names of blobs that the upstream has. An upstream of 0.3 takes all names in this way. */
+/** Writes the names of blobs that the upstream has. */
 async function nameStoredBlobs({ tier }: UpstreamLink, blobs: readonly Named[]): Promise<UpstreamRecord[]> {
   const newKeys = blobs.flatMap(({ name }) => ('key' in name && name.mustBeNew ? [keyOf(name)] : []));
   if (newKeys.length > 0 && (await tier.readKeys(newKeys)).records.some(({ value }) => value)) throw keyExists();

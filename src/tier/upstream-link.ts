@@ -2,7 +2,7 @@
 // connections of its own, so that probes and presence checks never wait behind it.
 
 import { type Clock, nextTurn, sleep } from '../base/clock.js';
-import { CairnError, errorCode } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 import { tierLimits } from '../base/limits/tier.js';
 import { CairnClient } from '../client/cairn-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
@@ -28,8 +28,6 @@ export class UpstreamLink {
   /** Its calls grant no leases. */
   readonly backgroundStorage: RemoteStorageClient;
   readonly transfers: Pick<ClientTransport, 'read' | 'readSlice' | 'upload'>;
-  /** What the last probe found. */
-  hasValueCalls = false;
   readonly #content: ClientTransport;
   readonly #background: ClientTransport;
   readonly #pending = new PendingCalls();
@@ -68,16 +66,6 @@ export class UpstreamLink {
     return (
       this.blobs.traffic().receivedBytes + this.#content.traffic().receivedBytes + this.#content.socketBytesRead!()
     );
-  }
-
-  /** Resolves to undefined if the server runs 0.3. Behind a load balancer, that can differ from call to call. */
-  async tryValueCall<T>(call: (tier: TierClient) => Promise<T>): Promise<T | undefined> {
-    try {
-      return this.hasValueCalls ? await call(this.tier) : undefined;
-    } catch (error) {
-      if (errorCode(error) !== 'unimplemented') throw error;
-      return undefined;
-    }
   }
 
   /** Rejects with `canceled` as soon as the link closes. */

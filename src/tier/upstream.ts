@@ -227,7 +227,6 @@ export class Upstream {
     if (link !== this.#link && this.#contact !== undefined && info.hasAccounts)
       await link.probe(() => link.tier.readKeys([]));
     accept(info);
-    link.hasValueCalls = info.hasValueCalls === true;
     // A node that cannot tell must not make the copies from before a removal count again.
     const keysRemovedAt = info.keysRemovedAt ?? this.#contact?.info.keysRemovedAt;
     return { url: link.url, info: { ...info, keysRemovedAt }, tierIds, at: clock.now() };

@@ -42,7 +42,7 @@ export class ValueLookups {
     private readonly leaders: Leaders,
   ) {}
 
-  /** Undefined if the upstream runs 0.3, or cannot decide. */
+  /** Undefined if the upstream cannot decide. */
   async find(lookup: ValueLookup): Promise<FoundValue | undefined> {
     const { name, range = fullRange, asSlice } = lookup;
     if (asSlice || !coversBlob(range, fullRange.end)) return this.#find(lookup);
@@ -63,7 +63,7 @@ export class ValueLookups {
     const { start, end } = clampRange(range, fullRange.end);
     const whole = { ...request, start: BigInt(start), end: BigInt(end), asSlice, copies: await copies() };
     const begun = await upstream
-      .call((link) => link.tryValueCall(() => begin(link, whole)))
+      .call((link) => begin(link, whole))
       .catch((error: unknown) => (isUndecided(error) ? undefined : Promise.reject(error)));
     if (begun === undefined) return undefined;
     const { result, response } = begun;

@@ -368,31 +368,3 @@ it('leases no self-contained value upstream, so a full cache keeps taking them',
     }
   }
 });
-
-it('works with an upstream that lacks the calls for values', async () => {
-  const refuse = () => {
-    throw new CairnError('unimplemented', 'there is no such method');
-  };
-  for (const method of ['readValue', 'writeValues', 'uploadValue'] as const)
-    vi.spyOn(TierClient.prototype, method).mockImplementation(refuse);
-  const { readKeys } = TierClient.prototype;
-  vi.spyOn(TierClient.prototype, 'readKeys').mockImplementation(function (this: TierClient, keys) {
-    return readKeys.call(this, keys);
-  });
-  const { central, tier, expectBytes } = await start();
-  for (const [from, to] of [
-    [central, tier],
-    [tier, central],
-  ] as const) {
-    for (const blob of [newBlob(10), newBlob(300_000)]) {
-      await bazelAt(from).write(blob);
-      await bazelAt(from).update(blob);
-      await bazelAt(to).result(blob);
-      await expectBytes(blob.data.length, () => bazelAt(to).expectRead(blob));
-      const path = `/nx/web/v1/cache/${blob.digest.hash}`;
-      await from.put(path, blob.data);
-      expect(await to.status(path, { method: 'PUT', body: 'other' })).toBe(409);
-      expect((await bodyOf(to.request(path))).equals(blob.data)).toBe(true);
-    }
-  }
-});

@@ -35,8 +35,7 @@ export interface UpstreamInfo {
   readonly durability: Durability;
   readonly isCutOff: boolean;
   readonly hasPublicNamespaces: boolean;
-  /** Undefined in a contact that 0.3 has saved. */
-  readonly hasValueCalls?: boolean;
+  /** Undefined in a contact that 0.3.0 has saved. */
   readonly averageChunkBytes?: number;
   /** In Unix milliseconds. Undefined if the server has reported none. */
   readonly keysRemovedAt?: number | undefined;
@@ -71,8 +70,8 @@ export interface UpstreamRecord {
 export interface FoundRecords {
   readonly records: UpstreamRecord[];
   readonly isCutOff: boolean;
-  /** The indexes of the records whose blobs got no lease. Undefined unless the server has applied an intent. */
-  readonly unleased?: readonly number[] | undefined;
+  /** The indexes of the records whose blobs got no lease. */
+  readonly unleased: readonly number[];
 }
 
 export type ValueRequest = MessageInitShape<typeof ReadValueRequestSchema>;
@@ -135,7 +134,7 @@ export class TierClient {
     return {
       records: keys.map((key, index) => recordAt(response, key, index)),
       isCutOff: response.isCutOff,
-      unleased: response.hasAppliedLease ? response.unleased : undefined,
+      unleased: response.unleased,
     };
   }
 
@@ -146,7 +145,7 @@ export class TierClient {
     return keyRecords.map(({ key }, index) => recordAt(response, key, index));
   }
 
-  /** Writes a tombstone. Returns whether the key existed, which is always true for 0.3. */
+  /** Writes a tombstone. Returns whether the key existed. */
   async deleteKey({ key, bytes }: KeyRecord, callers: readonly string[]): Promise<boolean> {
     const request = { records: [{ key, value: bytes }], callers: callers.filter(Boolean) };
     return (await called(this.#service.writeKeys(request))).absent.length === 0;
