@@ -197,7 +197,7 @@ export class Http2Response extends Writable {
 
   override _final(callback: Callback): void {
     const trailers = this.#trailers?.fields;
-    const isOneFrame = trailers === undefined || (!this.hasMetadata && isTrailersOnly(this.http2.headers, trailers));
+    const isOneFrame = trailers === undefined || (!this.hasMetadata && isTrailersOnly(trailers));
     if (!this.#hasBegun && isOneFrame) {
       Object.assign(this.#headers, trailers);
       this.#begin(true);

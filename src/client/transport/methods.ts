@@ -187,7 +187,6 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
   }),
   ...service<typeof AgentService>('cairn.v1.AgentService', {
     Describe: { retry: true },
-    ListBlobs: { retry: true },
     Verify: { retry: false, idle: 'long' },
     Fill: { retry: false, streams: true },
     AwaitWrites: { retry: false, streams: true },

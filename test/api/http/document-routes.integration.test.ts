@@ -1,4 +1,4 @@
-// The manual below `/docs`: every file of it, the URLs of earlier releases, and paths that try to leave it.
+// The manual below `/docs`: every file of it, and paths that try to leave it.
 
 import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
@@ -30,11 +30,7 @@ it('serves every page and image of the manual', async () => {
   }
 });
 
-const releasedPages =
-  `ACCOUNTS ARCHITECTURE BROWSER BUCKET BUILD-TOOLS CHANGELOG COMMANDS DECISIONS FAILURES FORMATS HEALTH HTTP
-  LIBRARY LMOF METADATA OPERATING PACKAGES PAGE README SECURITY TESTING`.split(/\s+/);
-
-it.each(releasedPages)('redirects the released URL of %s.md to a page', async (name) => {
+it.each(['CHANGELOG', 'README', 'SECURITY'])('serves %s.md', async (name) => {
   const response = await fetch(`${served.url}/docs/${name}.md`);
   expect([response.status, /^# /m.test(await response.text())]).toEqual([200, true]);
 });

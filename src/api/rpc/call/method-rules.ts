@@ -227,7 +227,6 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(AgentService, {
     describe: { need: 'node', onlyReads: true },
-    listBlobs: { need: 'node', onlyReads: true },
     verify: { need: 'node', message: listMessage },
     fill: { need: 'node' },
     awaitWrites: { need: 'node', message: listMessage },

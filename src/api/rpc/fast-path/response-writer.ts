@@ -69,7 +69,7 @@ export class ResponseWriter {
     const end = protocol.end(error, metadata?.trailer);
     const last = end.bytes && protocol.format === 'base64' ? { bytes: encodePiece(end.bytes) } : end;
     const hasHeaders = this.hasBegun || metadata?.header.keys().next().done === false;
-    if (!hasHeaders && last.trailers !== undefined && isTrailersOnly(exchange.headers, last.trailers)) {
+    if (!hasHeaders && last.trailers !== undefined && isTrailersOnly(last.trailers)) {
       const headers = { 'content-type': protocol.contentType, ...last.trailers };
       exchange.respond({ status: 200, headers, body: [] }, sent);
       return;

@@ -81,16 +81,6 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
         freeBytes: BigInt(await freeBytes()),
       };
     },
-    async listBlobs({ after, through, limit }) {
-      const last = through.length === 0 ? undefined : hashHex(toHash(through));
-      const listed = await store.list({
-        after: after.length === 0 ? undefined : toHash(after),
-        limit: Math.min(limit || protocolLimits.listPageCountMax, protocolLimits.listPageCountMax),
-      });
-      const digests = last === undefined ? listed : listed.filter(({ hash }) => hashHex(hash) <= last);
-      const kept = await store.stat(hashesOf(digests), { intent: 'keep' });
-      return { digests: digests.map(toDigestMessage), areParts: kept.map((stat) => stat === undefined) };
-    },
     async verify(request, { signal }) {
       const hashes = checkedHashes(request.hashes);
       const throwIfAborted = () => throwIfCanceled(signal);

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/agent_service.proto.
  */
 export const file_cairn_v1_agent_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9hZ2VudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIiCg9EZXNjcmliZVJlcXVlc3QSDwoHcGFkZGluZxgBIAEoDCJwChBEZXNjcmliZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRISCgpibG9iX2NvdW50GAMgASgEEhIKCmJsb2JfYnl0ZXMYBCABKAQSEgoKZnJlZV9ieXRlcxgFIAEoBCJBChBMaXN0QmxvYnNSZXF1ZXN0Eg0KBWFmdGVyGAEgASgMEg8KB3Rocm91Z2gYAiABKAwSDQoFbGltaXQYAyABKA0iTwoRTGlzdEJsb2JzUmVzcG9uc2USJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIRCglhcmVfcGFydHMYAiADKAgiHwoNVmVyaWZ5UmVxdWVzdBIOCgZoYXNoZXMYASADKAwiMgoOVmVyaWZ5UmVzcG9uc2USDwoHZGFtYWdlZBgBIAMoDBIPCgdtaXNzaW5nGAIgAygMIhwKC0ZpbGxSZXF1ZXN0Eg0KBWdyb3VwGAEgASgNImIKDEZpbGxSZXNwb25zZRIWCg5leGFtaW5lZF9jb3VudBgBIAEoBBIVCg1mZXRjaGVkX2NvdW50GAIgASgEEhUKDWZldGNoZWRfYnl0ZXMYAyABKAQSDAoEZG9uZRgEIAEoCCJAChJBd2FpdFdyaXRlc1JlcXVlc3QSDgoGaGFzaGVzGAEgAygMEhoKEnBsYWNlbWVudF9yZXZpc2lvbhgCIAEoBCIjChNBd2FpdFdyaXRlc1Jlc3BvbnNlEgwKBGRvbmUYASABKAgidQoTQ29uZGVtblBhcnRzUmVxdWVzdBINCgVzd2VlcBgBIAEoCRIOCgZoYXNoZXMYAiADKAwSDwoHb3JkZXJlZBgDIAEoCBIbCg51bnVzZWRfc2Vjb25kcxgEIAEoDUgAiAEBQhEKD191bnVzZWRfc2Vjb25kcyInChRDb25kZW1uUGFydHNSZXNwb25zZRIPCgdzdGF5aW5nGAEgAygMIhIKEFNoYXJlSG9sZFJlcXVlc3QiEwoRU2hhcmVIb2xkUmVzcG9uc2UiPgoURmluZEhlbGRQYXJ0c1JlcXVlc3QSDgoGaGFzaGVzGAEgAygMEhYKDmFyZV9zdGFuZGFsb25lGAIgASgIIiUKFUZpbmRIZWxkUGFydHNSZXNwb25zZRIMCgRoZWxkGAEgAygMIjIKD0VuZFN3ZWVwUmVxdWVzdBINCgVzd2VlcBgBIAEoCRIQCgh1bm5lZWRlZBgCIAMoDCIzChBFbmRTd2VlcFJlc3BvbnNlEg8KB2RlbGV0ZWQYASADKAwSDgoGc3BhcmVkGAIgAygMIiQKBE5vdGUSCwoDa2V5GAEgASgMEg8KB2NvbnRlbnQYAiABKAwiIAoQUmVhZE5vdGVzUmVxdWVzdBIMCgRrZXlzGAEgAygMIiUKEVJlYWROb3Rlc1Jlc3BvbnNlEhAKCGNvbnRlbnRzGAEgAygMIjIKEU1lcmdlTm90ZXNSZXF1ZXN0Eh0KBW5vdGVzGAEgAygLMg4uY2Fpcm4udjEuTm90ZSIUChJNZXJnZU5vdGVzUmVzcG9uc2UiJAoTTGlzdE93bk5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCI1ChRMaXN0T3duTm90ZXNSZXNwb25zZRIdCgVub3RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vdGUiJwoVRmluZFJlZmVyZW5jZXNSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDCJBChZGaW5kUmVmZXJlbmNlc1Jlc3BvbnNlEicKCnJlZmVyZW5jZXMYASADKAsyEy5jYWlybi52MS5SZWZlcmVuY2UiOQoJUmVmZXJlbmNlEgwKBGhhc2gYASABKAwSEQoJbmFtZXNwYWNlGAIgASgJEgsKA2tleRgDIAEoCSK6AQoPVGFrZUJsb2JSZXF1ZXN0EgwKBGRhdGEYASABKAwSDwoHYXNfcGFydBgCIAEoCBIMCgRsYXN0GAMgASgIEhUKDWV4cGVjdGVkX2hhc2gYBCABKAwSEAoIYXNfY2h1bmsYBSABKAgSGgoNZXhwZWN0ZWRfc2l6ZRgGIAEoBEgAiAEBEhAKCGFzX3ZhbHVlGAcgASgIEhEKCWFzX2ZyYW1lcxgIIAEoCEIQCg5fZXhwZWN0ZWRfc2l6ZSJLChBUYWtlQmxvYlJlc3BvbnNlEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIPCgdleGlzdGVkGAIgASgIIjoKFFJ1blNhdmluZ1N0ZXBSZXF1ZXN0EgwKBHN0ZXAYASABKAkSFAoMZm9yZ2V0X3BhdGhzGAIgASgIIn0KFVJ1blNhdmluZ1N0ZXBSZXNwb25zZRIMCgRkb25lGAEgASgIEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIQCghvYnN0YWNsZRgFIAEoCSLFAQoQU2hhcmVCbG9iUmVxdWVzdBIMCgRoYXNoGAEgASgMEhMKC2NodW5rX3NpemVzGAIgAygNEhQKDHNoYXJlZF9ieXRlcxgDIAEoBBIMCgRsaWtlGAQgASgMEi8KBmNvcGllcxgFIAMoCzIfLmNhaXJuLnYxLlNoYXJlQmxvYlJlcXVlc3QuQ29weRo5CgRDb3B5Eg0KBXN0YXJ0GAEgASgEEhIKCmJhc2Vfc3RhcnQYAiABKAQSDgoGbGVuZ3RoGAMgASgEIjMKEVNoYXJlQmxvYlJlc3BvbnNlEgwKBGRvbmUYASABKAgSEAoIZGVmZXJyZWQYAiABKAgibgoSVGFrZUNodW5rZWRSZXF1ZXN0EgwKBGhhc2gYASABKAwSEAoIbWFuaWZlc3QYAiABKAwSEgoKc2l6ZV9ieXRlcxgDIAEoBBITCgtjaHVua19jb3VudBgEIAEoBBIPCgdhc19wYXJ0GAUgASgIIjQKE1Rha2VDaHVua2VkUmVzcG9uc2USDAoEZG9uZRgBIAEoCBIPCgdleGlzdGVkGAIgASgIMusJCgxBZ2VudFNlcnZpY2USQQoIRGVzY3JpYmUSGS5jYWlybi52MS5EZXNjcmliZVJlcXVlc3QaGi5jYWlybi52MS5EZXNjcmliZVJlc3BvbnNlEkQKCUxpc3RCbG9icxIaLmNhaXJuLnYxLkxpc3RCbG9ic1JlcXVlc3QaGy5jYWlybi52MS5MaXN0QmxvYnNSZXNwb25zZRI7CgZWZXJpZnkSFy5jYWlybi52MS5WZXJpZnlSZXF1ZXN0GhguY2Fpcm4udjEuVmVyaWZ5UmVzcG9uc2USNwoERmlsbBIVLmNhaXJuLnYxLkZpbGxSZXF1ZXN0GhYuY2Fpcm4udjEuRmlsbFJlc3BvbnNlMAESTAoLQXdhaXRXcml0ZXMSHC5jYWlybi52MS5Bd2FpdFdyaXRlc1JlcXVlc3QaHS5jYWlybi52MS5Bd2FpdFdyaXRlc1Jlc3BvbnNlMAESTQoMQ29uZGVtblBhcnRzEh0uY2Fpcm4udjEuQ29uZGVtblBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbmRlbW5QYXJ0c1Jlc3BvbnNlEkYKCVNoYXJlSG9sZBIaLmNhaXJuLnYxLlNoYXJlSG9sZFJlcXVlc3QaGy5jYWlybi52MS5TaGFyZUhvbGRSZXNwb25zZTABElAKDUZpbmRIZWxkUGFydHMSHi5jYWlybi52MS5GaW5kSGVsZFBhcnRzUmVxdWVzdBofLmNhaXJuLnYxLkZpbmRIZWxkUGFydHNSZXNwb25zZRJBCghFbmRTd2VlcBIZLmNhaXJuLnYxLkVuZFN3ZWVwUmVxdWVzdBoaLmNhaXJuLnYxLkVuZFN3ZWVwUmVzcG9uc2USRAoJUmVhZE5vdGVzEhouY2Fpcm4udjEuUmVhZE5vdGVzUmVxdWVzdBobLmNhaXJuLnYxLlJlYWROb3Rlc1Jlc3BvbnNlEkcKCk1lcmdlTm90ZXMSGy5jYWlybi52MS5NZXJnZU5vdGVzUmVxdWVzdBocLmNhaXJuLnYxLk1lcmdlTm90ZXNSZXNwb25zZRJNCgxMaXN0T3duTm90ZXMSHS5jYWlybi52MS5MaXN0T3duTm90ZXNSZXF1ZXN0Gh4uY2Fpcm4udjEuTGlzdE93bk5vdGVzUmVzcG9uc2USUwoORmluZFJlZmVyZW5jZXMSHy5jYWlybi52MS5GaW5kUmVmZXJlbmNlc1JlcXVlc3QaIC5jYWlybi52MS5GaW5kUmVmZXJlbmNlc1Jlc3BvbnNlEkUKCFRha2VCbG9iEhkuY2Fpcm4udjEuVGFrZUJsb2JSZXF1ZXN0GhouY2Fpcm4udjEuVGFrZUJsb2JSZXNwb25zZSgBMAESUgoNUnVuU2F2aW5nU3RlcBIeLmNhaXJuLnYxLlJ1blNhdmluZ1N0ZXBSZXF1ZXN0Gh8uY2Fpcm4udjEuUnVuU2F2aW5nU3RlcFJlc3BvbnNlMAESRgoJU2hhcmVCbG9iEhouY2Fpcm4udjEuU2hhcmVCbG9iUmVxdWVzdBobLmNhaXJuLnYxLlNoYXJlQmxvYlJlc3BvbnNlMAESTAoLVGFrZUNodW5rZWQSHC5jYWlybi52MS5UYWtlQ2h1bmtlZFJlcXVlc3QaHS5jYWlybi52MS5UYWtlQ2h1bmtlZFJlc3BvbnNlMAFCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_zako_v1_digest_digest]);
+  fileDesc("ChxjYWlybi92MS9hZ2VudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIiCg9EZXNjcmliZVJlcXVlc3QSDwoHcGFkZGluZxgBIAEoDCJwChBEZXNjcmliZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRISCgpibG9iX2NvdW50GAMgASgEEhIKCmJsb2JfYnl0ZXMYBCABKAQSEgoKZnJlZV9ieXRlcxgFIAEoBCIfCg1WZXJpZnlSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDCIyCg5WZXJpZnlSZXNwb25zZRIPCgdkYW1hZ2VkGAEgAygMEg8KB21pc3NpbmcYAiADKAwiHAoLRmlsbFJlcXVlc3QSDQoFZ3JvdXAYASABKA0iYgoMRmlsbFJlc3BvbnNlEhYKDmV4YW1pbmVkX2NvdW50GAEgASgEEhUKDWZldGNoZWRfY291bnQYAiABKAQSFQoNZmV0Y2hlZF9ieXRlcxgDIAEoBBIMCgRkb25lGAQgASgIIkAKEkF3YWl0V3JpdGVzUmVxdWVzdBIOCgZoYXNoZXMYASADKAwSGgoScGxhY2VtZW50X3JldmlzaW9uGAIgASgEIiMKE0F3YWl0V3JpdGVzUmVzcG9uc2USDAoEZG9uZRgBIAEoCCJ1ChNDb25kZW1uUGFydHNSZXF1ZXN0Eg0KBXN3ZWVwGAEgASgJEg4KBmhhc2hlcxgCIAMoDBIPCgdvcmRlcmVkGAMgASgIEhsKDnVudXNlZF9zZWNvbmRzGAQgASgNSACIAQFCEQoPX3VudXNlZF9zZWNvbmRzIicKFENvbmRlbW5QYXJ0c1Jlc3BvbnNlEg8KB3N0YXlpbmcYASADKAwiEgoQU2hhcmVIb2xkUmVxdWVzdCITChFTaGFyZUhvbGRSZXNwb25zZSI+ChRGaW5kSGVsZFBhcnRzUmVxdWVzdBIOCgZoYXNoZXMYASADKAwSFgoOYXJlX3N0YW5kYWxvbmUYAiABKAgiJQoVRmluZEhlbGRQYXJ0c1Jlc3BvbnNlEgwKBGhlbGQYASADKAwiMgoPRW5kU3dlZXBSZXF1ZXN0Eg0KBXN3ZWVwGAEgASgJEhAKCHVubmVlZGVkGAIgAygMIjMKEEVuZFN3ZWVwUmVzcG9uc2USDwoHZGVsZXRlZBgBIAMoDBIOCgZzcGFyZWQYAiADKAwiJAoETm90ZRILCgNrZXkYASABKAwSDwoHY29udGVudBgCIAEoDCIgChBSZWFkTm90ZXNSZXF1ZXN0EgwKBGtleXMYASADKAwiJQoRUmVhZE5vdGVzUmVzcG9uc2USEAoIY29udGVudHMYASADKAwiMgoRTWVyZ2VOb3Rlc1JlcXVlc3QSHQoFbm90ZXMYASADKAsyDi5jYWlybi52MS5Ob3RlIhQKEk1lcmdlTm90ZXNSZXNwb25zZSIkChNMaXN0T3duTm90ZXNSZXF1ZXN0Eg0KBWFmdGVyGAEgASgMIjUKFExpc3RPd25Ob3Rlc1Jlc3BvbnNlEh0KBW5vdGVzGAEgAygLMg4uY2Fpcm4udjEuTm90ZSInChVGaW5kUmVmZXJlbmNlc1JlcXVlc3QSDgoGaGFzaGVzGAEgAygMIkEKFkZpbmRSZWZlcmVuY2VzUmVzcG9uc2USJwoKcmVmZXJlbmNlcxgBIAMoCzITLmNhaXJuLnYxLlJlZmVyZW5jZSI5CglSZWZlcmVuY2USDAoEaGFzaBgBIAEoDBIRCgluYW1lc3BhY2UYAiABKAkSCwoDa2V5GAMgASgJIroBCg9UYWtlQmxvYlJlcXVlc3QSDAoEZGF0YRgBIAEoDBIPCgdhc19wYXJ0GAIgASgIEgwKBGxhc3QYAyABKAgSFQoNZXhwZWN0ZWRfaGFzaBgEIAEoDBIQCghhc19jaHVuaxgFIAEoCBIaCg1leHBlY3RlZF9zaXplGAYgASgESACIAQESEAoIYXNfdmFsdWUYByABKAgSEQoJYXNfZnJhbWVzGAggASgIQhAKDl9leHBlY3RlZF9zaXplIksKEFRha2VCbG9iUmVzcG9uc2USJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0Eg8KB2V4aXN0ZWQYAiABKAgiOgoUUnVuU2F2aW5nU3RlcFJlcXVlc3QSDAoEc3RlcBgBIAEoCRIUCgxmb3JnZXRfcGF0aHMYAiABKAgifQoVUnVuU2F2aW5nU3RlcFJlc3BvbnNlEgwKBGRvbmUYASABKAgSFQoNbG9naWNhbF9ieXRlcxgCIAEoBBIUCgxzdG9yZWRfYnl0ZXMYAyABKAQSFwoPa2VwdF9wYXRoX2J5dGVzGAQgASgEEhAKCG9ic3RhY2xlGAUgASgJIsUBChBTaGFyZUJsb2JSZXF1ZXN0EgwKBGhhc2gYASABKAwSEwoLY2h1bmtfc2l6ZXMYAiADKA0SFAoMc2hhcmVkX2J5dGVzGAMgASgEEgwKBGxpa2UYBCABKAwSLwoGY29waWVzGAUgAygLMh8uY2Fpcm4udjEuU2hhcmVCbG9iUmVxdWVzdC5Db3B5GjkKBENvcHkSDQoFc3RhcnQYASABKAQSEgoKYmFzZV9zdGFydBgCIAEoBBIOCgZsZW5ndGgYAyABKAQiMwoRU2hhcmVCbG9iUmVzcG9uc2USDAoEZG9uZRgBIAEoCBIQCghkZWZlcnJlZBgCIAEoCCJuChJUYWtlQ2h1bmtlZFJlcXVlc3QSDAoEaGFzaBgBIAEoDBIQCghtYW5pZmVzdBgCIAEoDBISCgpzaXplX2J5dGVzGAMgASgEEhMKC2NodW5rX2NvdW50GAQgASgEEg8KB2FzX3BhcnQYBSABKAgiNAoTVGFrZUNodW5rZWRSZXNwb25zZRIMCgRkb25lGAEgASgIEg8KB2V4aXN0ZWQYAiABKAgypQkKDEFnZW50U2VydmljZRJBCghEZXNjcmliZRIZLmNhaXJuLnYxLkRlc2NyaWJlUmVxdWVzdBoaLmNhaXJuLnYxLkRlc2NyaWJlUmVzcG9uc2USOwoGVmVyaWZ5EhcuY2Fpcm4udjEuVmVyaWZ5UmVxdWVzdBoYLmNhaXJuLnYxLlZlcmlmeVJlc3BvbnNlEjcKBEZpbGwSFS5jYWlybi52MS5GaWxsUmVxdWVzdBoWLmNhaXJuLnYxLkZpbGxSZXNwb25zZTABEkwKC0F3YWl0V3JpdGVzEhwuY2Fpcm4udjEuQXdhaXRXcml0ZXNSZXF1ZXN0Gh0uY2Fpcm4udjEuQXdhaXRXcml0ZXNSZXNwb25zZTABEk0KDENvbmRlbW5QYXJ0cxIdLmNhaXJuLnYxLkNvbmRlbW5QYXJ0c1JlcXVlc3QaHi5jYWlybi52MS5Db25kZW1uUGFydHNSZXNwb25zZRJGCglTaGFyZUhvbGQSGi5jYWlybi52MS5TaGFyZUhvbGRSZXF1ZXN0GhsuY2Fpcm4udjEuU2hhcmVIb2xkUmVzcG9uc2UwARJQCg1GaW5kSGVsZFBhcnRzEh4uY2Fpcm4udjEuRmluZEhlbGRQYXJ0c1JlcXVlc3QaHy5jYWlybi52MS5GaW5kSGVsZFBhcnRzUmVzcG9uc2USQQoIRW5kU3dlZXASGS5jYWlybi52MS5FbmRTd2VlcFJlcXVlc3QaGi5jYWlybi52MS5FbmRTd2VlcFJlc3BvbnNlEkQKCVJlYWROb3RlcxIaLmNhaXJuLnYxLlJlYWROb3Rlc1JlcXVlc3QaGy5jYWlybi52MS5SZWFkTm90ZXNSZXNwb25zZRJHCgpNZXJnZU5vdGVzEhsuY2Fpcm4udjEuTWVyZ2VOb3Rlc1JlcXVlc3QaHC5jYWlybi52MS5NZXJnZU5vdGVzUmVzcG9uc2USTQoMTGlzdE93bk5vdGVzEh0uY2Fpcm4udjEuTGlzdE93bk5vdGVzUmVxdWVzdBoeLmNhaXJuLnYxLkxpc3RPd25Ob3Rlc1Jlc3BvbnNlElMKDkZpbmRSZWZlcmVuY2VzEh8uY2Fpcm4udjEuRmluZFJlZmVyZW5jZXNSZXF1ZXN0GiAuY2Fpcm4udjEuRmluZFJlZmVyZW5jZXNSZXNwb25zZRJFCghUYWtlQmxvYhIZLmNhaXJuLnYxLlRha2VCbG9iUmVxdWVzdBoaLmNhaXJuLnYxLlRha2VCbG9iUmVzcG9uc2UoATABElIKDVJ1blNhdmluZ1N0ZXASHi5jYWlybi52MS5SdW5TYXZpbmdTdGVwUmVxdWVzdBofLmNhaXJuLnYxLlJ1blNhdmluZ1N0ZXBSZXNwb25zZTABEkYKCVNoYXJlQmxvYhIaLmNhaXJuLnYxLlNoYXJlQmxvYlJlcXVlc3QaGy5jYWlybi52MS5TaGFyZUJsb2JSZXNwb25zZTABEkwKC1Rha2VDaHVua2VkEhwuY2Fpcm4udjEuVGFrZUNodW5rZWRSZXF1ZXN0Gh0uY2Fpcm4udjEuVGFrZUNodW5rZWRSZXNwb25zZTABQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.DescribeRequest
@@ -77,65 +77,6 @@ export const DescribeResponseSchema: GenMessage<DescribeResponse> = /*@__PURE__*
   messageDesc(file_cairn_v1_agent_service, 1);
 
 /**
- * @generated from message cairn.v1.ListBlobsRequest
- */
-export type ListBlobsRequest = Message<"cairn.v1.ListBlobsRequest"> & {
-  /**
-   * Starts after this 32-byte hash. Empty: at the first blob.
-   *
-   * @generated from field: bytes after = 1;
-   */
-  after: Uint8Array;
-
-  /**
-   * The inclusive upper bound. Empty: no bound.
-   *
-   * @generated from field: bytes through = 2;
-   */
-  through: Uint8Array;
-
-  /**
-   * At most 10,000; 0 means 10,000.
-   *
-   * @generated from field: uint32 limit = 3;
-   */
-  limit: number;
-};
-
-/**
- * Describes the message cairn.v1.ListBlobsRequest.
- * Use `create(ListBlobsRequestSchema)` to create a new message.
- */
-export const ListBlobsRequestSchema: GenMessage<ListBlobsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 2);
-
-/**
- * @generated from message cairn.v1.ListBlobsResponse
- */
-export type ListBlobsResponse = Message<"cairn.v1.ListBlobsResponse"> & {
-  /**
-   * Fewer than `limit` means that the listing is complete.
-   *
-   * @generated from field: repeated zako.v1.digest.Digest digests = 1;
-   */
-  digests: Digest[];
-
-  /**
-   * For each digest, whether the blob is collectable.
-   *
-   * @generated from field: repeated bool are_parts = 2;
-   */
-  areParts: boolean[];
-};
-
-/**
- * Describes the message cairn.v1.ListBlobsResponse.
- * Use `create(ListBlobsResponseSchema)` to create a new message.
- */
-export const ListBlobsResponseSchema: GenMessage<ListBlobsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 3);
-
-/**
  * @generated from message cairn.v1.VerifyRequest
  */
 export type VerifyRequest = Message<"cairn.v1.VerifyRequest"> & {
@@ -152,7 +93,7 @@ export type VerifyRequest = Message<"cairn.v1.VerifyRequest"> & {
  * Use `create(VerifyRequestSchema)` to create a new message.
  */
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 4);
+  messageDesc(file_cairn_v1_agent_service, 2);
 
 /**
  * @generated from message cairn.v1.VerifyResponse
@@ -176,7 +117,7 @@ export type VerifyResponse = Message<"cairn.v1.VerifyResponse"> & {
  * Use `create(VerifyResponseSchema)` to create a new message.
  */
 export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 5);
+  messageDesc(file_cairn_v1_agent_service, 3);
 
 /**
  * @generated from message cairn.v1.FillRequest
@@ -195,7 +136,7 @@ export type FillRequest = Message<"cairn.v1.FillRequest"> & {
  * Use `create(FillRequestSchema)` to create a new message.
  */
 export const FillRequestSchema: GenMessage<FillRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 6);
+  messageDesc(file_cairn_v1_agent_service, 4);
 
 /**
  * @generated from message cairn.v1.FillResponse
@@ -231,7 +172,7 @@ export type FillResponse = Message<"cairn.v1.FillResponse"> & {
  * Use `create(FillResponseSchema)` to create a new message.
  */
 export const FillResponseSchema: GenMessage<FillResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 7);
+  messageDesc(file_cairn_v1_agent_service, 5);
 
 /**
  * @generated from message cairn.v1.AwaitWritesRequest
@@ -257,7 +198,7 @@ export type AwaitWritesRequest = Message<"cairn.v1.AwaitWritesRequest"> & {
  * Use `create(AwaitWritesRequestSchema)` to create a new message.
  */
 export const AwaitWritesRequestSchema: GenMessage<AwaitWritesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 8);
+  messageDesc(file_cairn_v1_agent_service, 6);
 
 /**
  * @generated from message cairn.v1.AwaitWritesResponse
@@ -276,7 +217,7 @@ export type AwaitWritesResponse = Message<"cairn.v1.AwaitWritesResponse"> & {
  * Use `create(AwaitWritesResponseSchema)` to create a new message.
  */
 export const AwaitWritesResponseSchema: GenMessage<AwaitWritesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 9);
+  messageDesc(file_cairn_v1_agent_service, 7);
 
 /**
  * @generated from message cairn.v1.CondemnPartsRequest
@@ -317,7 +258,7 @@ export type CondemnPartsRequest = Message<"cairn.v1.CondemnPartsRequest"> & {
  * Use `create(CondemnPartsRequestSchema)` to create a new message.
  */
 export const CondemnPartsRequestSchema: GenMessage<CondemnPartsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 10);
+  messageDesc(file_cairn_v1_agent_service, 8);
 
 /**
  * @generated from message cairn.v1.CondemnPartsResponse
@@ -336,7 +277,7 @@ export type CondemnPartsResponse = Message<"cairn.v1.CondemnPartsResponse"> & {
  * Use `create(CondemnPartsResponseSchema)` to create a new message.
  */
 export const CondemnPartsResponseSchema: GenMessage<CondemnPartsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 11);
+  messageDesc(file_cairn_v1_agent_service, 9);
 
 /**
  * @generated from message cairn.v1.ShareHoldRequest
@@ -349,7 +290,7 @@ export type ShareHoldRequest = Message<"cairn.v1.ShareHoldRequest"> & {
  * Use `create(ShareHoldRequestSchema)` to create a new message.
  */
 export const ShareHoldRequestSchema: GenMessage<ShareHoldRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 12);
+  messageDesc(file_cairn_v1_agent_service, 10);
 
 /**
  * @generated from message cairn.v1.ShareHoldResponse
@@ -362,7 +303,7 @@ export type ShareHoldResponse = Message<"cairn.v1.ShareHoldResponse"> & {
  * Use `create(ShareHoldResponseSchema)` to create a new message.
  */
 export const ShareHoldResponseSchema: GenMessage<ShareHoldResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 13);
+  messageDesc(file_cairn_v1_agent_service, 11);
 
 /**
  * @generated from message cairn.v1.FindHeldPartsRequest
@@ -388,7 +329,7 @@ export type FindHeldPartsRequest = Message<"cairn.v1.FindHeldPartsRequest"> & {
  * Use `create(FindHeldPartsRequestSchema)` to create a new message.
  */
 export const FindHeldPartsRequestSchema: GenMessage<FindHeldPartsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 14);
+  messageDesc(file_cairn_v1_agent_service, 12);
 
 /**
  * @generated from message cairn.v1.FindHeldPartsResponse
@@ -405,7 +346,7 @@ export type FindHeldPartsResponse = Message<"cairn.v1.FindHeldPartsResponse"> & 
  * Use `create(FindHeldPartsResponseSchema)` to create a new message.
  */
 export const FindHeldPartsResponseSchema: GenMessage<FindHeldPartsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 15);
+  messageDesc(file_cairn_v1_agent_service, 13);
 
 /**
  * @generated from message cairn.v1.EndSweepRequest
@@ -429,7 +370,7 @@ export type EndSweepRequest = Message<"cairn.v1.EndSweepRequest"> & {
  * Use `create(EndSweepRequestSchema)` to create a new message.
  */
 export const EndSweepRequestSchema: GenMessage<EndSweepRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 16);
+  messageDesc(file_cairn_v1_agent_service, 14);
 
 /**
  * @generated from message cairn.v1.EndSweepResponse
@@ -453,7 +394,7 @@ export type EndSweepResponse = Message<"cairn.v1.EndSweepResponse"> & {
  * Use `create(EndSweepResponseSchema)` to create a new message.
  */
 export const EndSweepResponseSchema: GenMessage<EndSweepResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 17);
+  messageDesc(file_cairn_v1_agent_service, 15);
 
 /**
  * A key record: a small mutable value, such as a cache key or an alias.
@@ -481,7 +422,7 @@ export type Note = Message<"cairn.v1.Note"> & {
  * Use `create(NoteSchema)` to create a new message.
  */
 export const NoteSchema: GenMessage<Note> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 18);
+  messageDesc(file_cairn_v1_agent_service, 16);
 
 /**
  * @generated from message cairn.v1.ReadNotesRequest
@@ -500,7 +441,7 @@ export type ReadNotesRequest = Message<"cairn.v1.ReadNotesRequest"> & {
  * Use `create(ReadNotesRequestSchema)` to create a new message.
  */
 export const ReadNotesRequestSchema: GenMessage<ReadNotesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 19);
+  messageDesc(file_cairn_v1_agent_service, 17);
 
 /**
  * @generated from message cairn.v1.ReadNotesResponse
@@ -519,7 +460,7 @@ export type ReadNotesResponse = Message<"cairn.v1.ReadNotesResponse"> & {
  * Use `create(ReadNotesResponseSchema)` to create a new message.
  */
 export const ReadNotesResponseSchema: GenMessage<ReadNotesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 20);
+  messageDesc(file_cairn_v1_agent_service, 18);
 
 /**
  * @generated from message cairn.v1.MergeNotesRequest
@@ -536,7 +477,7 @@ export type MergeNotesRequest = Message<"cairn.v1.MergeNotesRequest"> & {
  * Use `create(MergeNotesRequestSchema)` to create a new message.
  */
 export const MergeNotesRequestSchema: GenMessage<MergeNotesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 21);
+  messageDesc(file_cairn_v1_agent_service, 19);
 
 /**
  * @generated from message cairn.v1.MergeNotesResponse
@@ -549,7 +490,7 @@ export type MergeNotesResponse = Message<"cairn.v1.MergeNotesResponse"> & {
  * Use `create(MergeNotesResponseSchema)` to create a new message.
  */
 export const MergeNotesResponseSchema: GenMessage<MergeNotesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 22);
+  messageDesc(file_cairn_v1_agent_service, 20);
 
 /**
  * @generated from message cairn.v1.ListOwnNotesRequest
@@ -568,7 +509,7 @@ export type ListOwnNotesRequest = Message<"cairn.v1.ListOwnNotesRequest"> & {
  * Use `create(ListOwnNotesRequestSchema)` to create a new message.
  */
 export const ListOwnNotesRequestSchema: GenMessage<ListOwnNotesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 23);
+  messageDesc(file_cairn_v1_agent_service, 21);
 
 /**
  * @generated from message cairn.v1.ListOwnNotesResponse
@@ -587,7 +528,7 @@ export type ListOwnNotesResponse = Message<"cairn.v1.ListOwnNotesResponse"> & {
  * Use `create(ListOwnNotesResponseSchema)` to create a new message.
  */
 export const ListOwnNotesResponseSchema: GenMessage<ListOwnNotesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 24);
+  messageDesc(file_cairn_v1_agent_service, 22);
 
 /**
  * @generated from message cairn.v1.FindReferencesRequest
@@ -606,7 +547,7 @@ export type FindReferencesRequest = Message<"cairn.v1.FindReferencesRequest"> & 
  * Use `create(FindReferencesRequestSchema)` to create a new message.
  */
 export const FindReferencesRequestSchema: GenMessage<FindReferencesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 25);
+  messageDesc(file_cairn_v1_agent_service, 23);
 
 /**
  * @generated from message cairn.v1.FindReferencesResponse
@@ -625,7 +566,7 @@ export type FindReferencesResponse = Message<"cairn.v1.FindReferencesResponse"> 
  * Use `create(FindReferencesResponseSchema)` to create a new message.
  */
 export const FindReferencesResponseSchema: GenMessage<FindReferencesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 26);
+  messageDesc(file_cairn_v1_agent_service, 24);
 
 /**
  * @generated from message cairn.v1.Reference
@@ -652,7 +593,7 @@ export type Reference = Message<"cairn.v1.Reference"> & {
  * Use `create(ReferenceSchema)` to create a new message.
  */
 export const ReferenceSchema: GenMessage<Reference> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 27);
+  messageDesc(file_cairn_v1_agent_service, 25);
 
 /**
  * @generated from message cairn.v1.TakeBlobRequest
@@ -720,7 +661,7 @@ export type TakeBlobRequest = Message<"cairn.v1.TakeBlobRequest"> & {
  * Use `create(TakeBlobRequestSchema)` to create a new message.
  */
 export const TakeBlobRequestSchema: GenMessage<TakeBlobRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 28);
+  messageDesc(file_cairn_v1_agent_service, 26);
 
 /**
  * @generated from message cairn.v1.TakeBlobResponse
@@ -742,14 +683,14 @@ export type TakeBlobResponse = Message<"cairn.v1.TakeBlobResponse"> & {
  * Use `create(TakeBlobResponseSchema)` to create a new message.
  */
 export const TakeBlobResponseSchema: GenMessage<TakeBlobResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 29);
+  messageDesc(file_cairn_v1_agent_service, 27);
 
 /**
  * @generated from message cairn.v1.RunSavingStepRequest
  */
 export type RunSavingStepRequest = Message<"cairn.v1.RunSavingStepRequest"> & {
   /**
-   * `check-claims`, `release-claims`, `finish-deletes`, `erase`, `share` or `compress`, and since 0.11.0 `sweep-uploads`.
+   * `check-claims`, `release-claims`, `finish-deletes`, `sweep-uploads`, `erase`, `share` or `compress`.
    *
    * @generated from field: string step = 1;
    */
@@ -768,7 +709,7 @@ export type RunSavingStepRequest = Message<"cairn.v1.RunSavingStepRequest"> & {
  * Use `create(RunSavingStepRequestSchema)` to create a new message.
  */
 export const RunSavingStepRequestSchema: GenMessage<RunSavingStepRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 30);
+  messageDesc(file_cairn_v1_agent_service, 28);
 
 /**
  * @generated from message cairn.v1.RunSavingStepResponse
@@ -813,7 +754,7 @@ export type RunSavingStepResponse = Message<"cairn.v1.RunSavingStepResponse"> & 
  * Use `create(RunSavingStepResponseSchema)` to create a new message.
  */
 export const RunSavingStepResponseSchema: GenMessage<RunSavingStepResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 31);
+  messageDesc(file_cairn_v1_agent_service, 29);
 
 /**
  * @generated from message cairn.v1.ShareBlobRequest
@@ -849,7 +790,7 @@ export type ShareBlobRequest = Message<"cairn.v1.ShareBlobRequest"> & {
 
   /**
    * Up to 16,384 ranges that `like` has copied from the blob. The node takes their chunks from the manifest of `like`, and
-   * cuts only the rest. Nodes before 0.9.0 ignore them.
+   * cuts only the rest.
    *
    * @generated from field: repeated cairn.v1.ShareBlobRequest.Copy copies = 5;
    */
@@ -861,7 +802,7 @@ export type ShareBlobRequest = Message<"cairn.v1.ShareBlobRequest"> & {
  * Use `create(ShareBlobRequestSchema)` to create a new message.
  */
 export const ShareBlobRequestSchema: GenMessage<ShareBlobRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 32);
+  messageDesc(file_cairn_v1_agent_service, 30);
 
 /**
  * @generated from message cairn.v1.ShareBlobRequest.Copy
@@ -890,7 +831,7 @@ export type ShareBlobRequest_Copy = Message<"cairn.v1.ShareBlobRequest.Copy"> & 
  * Use `create(ShareBlobRequest_CopySchema)` to create a new message.
  */
 export const ShareBlobRequest_CopySchema: GenMessage<ShareBlobRequest_Copy> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 32, 0);
+  messageDesc(file_cairn_v1_agent_service, 30, 0);
 
 /**
  * @generated from message cairn.v1.ShareBlobResponse
@@ -904,7 +845,7 @@ export type ShareBlobResponse = Message<"cairn.v1.ShareBlobResponse"> & {
   done: boolean;
 
   /**
-   * The blob is still whole because of an obstacle that may pass, such as a missing replica. Since 0.9.0.
+   * The blob is still whole because of an obstacle that may pass, such as a missing replica.
    *
    * @generated from field: bool deferred = 2;
    */
@@ -916,7 +857,7 @@ export type ShareBlobResponse = Message<"cairn.v1.ShareBlobResponse"> & {
  * Use `create(ShareBlobResponseSchema)` to create a new message.
  */
 export const ShareBlobResponseSchema: GenMessage<ShareBlobResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 33);
+  messageDesc(file_cairn_v1_agent_service, 31);
 
 /**
  * @generated from message cairn.v1.TakeChunkedRequest
@@ -957,7 +898,7 @@ export type TakeChunkedRequest = Message<"cairn.v1.TakeChunkedRequest"> & {
  * Use `create(TakeChunkedRequestSchema)` to create a new message.
  */
 export const TakeChunkedRequestSchema: GenMessage<TakeChunkedRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 34);
+  messageDesc(file_cairn_v1_agent_service, 32);
 
 /**
  * @generated from message cairn.v1.TakeChunkedResponse
@@ -983,7 +924,7 @@ export type TakeChunkedResponse = Message<"cairn.v1.TakeChunkedResponse"> & {
  * Use `create(TakeChunkedResponseSchema)` to create a new message.
  */
 export const TakeChunkedResponseSchema: GenMessage<TakeChunkedResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_agent_service, 35);
+  messageDesc(file_cairn_v1_agent_service, 33);
 
 /**
  * The node-to-node API of a cluster. Each call acts on the receiving node's local replica. Other callers get
@@ -1004,16 +945,6 @@ export const AgentService: GenService<{
     methodKind: "unary";
     input: typeof DescribeRequestSchema;
     output: typeof DescribeResponseSchema;
-  },
-  /**
-   * Lists the node's blobs in a hash range, in hash order.
-   *
-   * @generated from rpc cairn.v1.AgentService.ListBlobs
-   */
-  listBlobs: {
-    methodKind: "unary";
-    input: typeof ListBlobsRequestSchema;
-    output: typeof ListBlobsResponseSchema;
   },
   /**
    * Reads blobs in full, and reports those that are damaged or missing.

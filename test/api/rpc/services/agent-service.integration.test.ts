@@ -77,26 +77,6 @@ describe('AgentService', () => {
     });
   });
 
-  it('lists a range of blobs, and marks the collectable ones', async () => {
-    await withAgent(async (agent, store) => {
-      const written = new Map<string, boolean>();
-      for (let i = 0; i < 9; i++) {
-        const { digest } = await store.write(random.bytes(10 + i), i % 2 === 0 ? { collectable: true } : {});
-        written.set(hashHex(digest.hash), i % 2 === 0);
-      }
-      const hashes = [...written.keys()].sort();
-      const listed = async (range: Parameters<typeof agent.listBlobs>[0]) => {
-        const { digests, areParts } = await agent.listBlobs(range);
-        return digests.map(({ blake3 }, at) => [Buffer.from(blake3).toString('hex'), areParts[at]]);
-      };
-      const wanted = (from: number, to: number) => hashes.slice(from, to).map((hash) => [hash, written.get(hash)]);
-      const bytesOf = (index: number) => Buffer.from(hashes[index]!, 'hex');
-      expect(await listed({})).toEqual(wanted(0, 9));
-      expect(await listed({ after: bytesOf(1), through: bytesOf(6) })).toEqual(wanted(2, 7));
-      expect(await listed({ after: bytesOf(1), limit: 3 })).toEqual(wanted(2, 5));
-    });
-  });
-
   it('verifies blobs', async () => {
     await withAgent(async (agent, store) => {
       const whole = await store.write(random.bytes(50));
