@@ -129,7 +129,7 @@ describe.each([
       expect(await cache.metric('evicted_bytes_total')).toBe(4 * blobBytes);
       expect(await cache.metric('evicted_idle_seconds_count')).toBe(4);
       expect(await cache.metric('evicted_idle_seconds_sum')).toBeGreaterThanOrEqual(4 * 4);
-      expect(await cache.metric('evicted_recent_blobs_total')).toBe(0);
+      expect(await cache.metric('evicted_early_blobs_total{kind="recent"}')).toBe(0);
       expect(await cache.conditions()).toEqual([]);
     }));
 
@@ -138,10 +138,10 @@ describe.each([
       const all = await cache.store(60);
       await cache.runTasks();
       expect((await cache.present(all)).length * blobBytes).toBeLessThan(0.965 * bytesMax);
-      expect((await cache.metric('evicted_leased_blobs_total')) + (await cache.present(all)).length).toBe(60);
+      expect((await cache.metric('evicted_early_blobs_total{kind="leased"}')) + (await cache.present(all)).length).toBe(60);
       expect((await cache.present(all)).length * blobBytes).toBeGreaterThan(0.8 * bytesMax);
       expect(await cache.metric('refused_writes_total')).toBe(0);
-      expect(await cache.metric('evicted_recent_blobs_total')).toBeGreaterThan(0);
+      expect(await cache.metric('evicted_early_blobs_total{kind="recent"}')).toBeGreaterThan(0);
       expect(await cache.conditions()).toContainEqual(
         expect.objectContaining({
           code: 'cache_evicts_early',

@@ -22,7 +22,7 @@ export function meteredCache(cache: MeteredCache, clock: Clock): MeteredCache {
 export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promise<MetricObject[]> {
   // A store that cannot be listed must not cost the other metrics.
   const leasedBytes = canList ? await cache.leasedBytes().catch(() => undefined) : undefined;
-  const { blobs, bytes, leasedBlobs, recentBlobs, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
+  const { blobs, bytes, refusedWrites, byIdleSeconds, idleSecondsSum } = cache.counts;
   const only = (value: number | undefined) => (value === undefined ? [] : [{ labels: {}, value }]);
   const idle = 'cairn_cache_evicted_idle_seconds';
   return [
@@ -48,20 +48,8 @@ export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promi
     ),
     metric(
       'counter',
-      'cairn_cache_evicted_leased_blobs_total',
-      'Blobs that were evicted before their lease expired, which only --when-full evict allows.',
-      only(leasedBlobs),
-    ),
-    metric(
-      'counter',
-      'cairn_cache_evicted_recent_blobs_total',
-      'Blobs that were evicted within one --keep period of their last use, with or without a lease.',
-      only(recentBlobs),
-    ),
-    metric(
-      'counter',
       'cairn_cache_evicted_early_blobs_total',
-      'The evicted blobs of each kind, recent or leased, that a build may miss. Omits the blobs of removed keys on which no build relied.',
+      'Blobs evicted within one --keep period of their last use (recent), and those of them that had a lease (leased). Omits the blobs of removed keys on which no build relied.',
       Object.entries(cache.counts.early).map(([kind, value]) => ({ labels: { kind }, value })),
     ),
     metric(

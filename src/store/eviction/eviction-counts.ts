@@ -11,11 +11,10 @@ export class EvictionCounts {
   bytes = 0;
   /** The share of `bytes` that was evicted first, because its cache keys were gone. */
   unneededBytes = 0;
-  /** Blobs that were evicted before their lease expired. */
-  leasedBlobs = 0;
-  /** Blobs that were evicted within one lease period of their last use, including the leased ones. */
-  recentBlobs = 0;
-  /** The same two counts without the blobs of removed keys on which no build relied. */
+  /**
+   * Blobs that were evicted within one lease period of their last use, and those of them whose lease had not expired.
+   * Both omit the blobs of removed keys on which no build relied.
+   */
   readonly early = { recent: 0, leased: 0 };
   refusedWrites = 0;
   /** The evicted blobs by the time since their last use, for each bound. The last count is for longer times. */
@@ -30,8 +29,6 @@ export class EvictionCounts {
     this.blobs++;
     this.bytes += size;
     if (kind.isUnneeded) this.unneededBytes += size;
-    if (kind.isLeased) this.leasedBlobs++;
-    if (kind.isRecent) this.recentBlobs++;
     if (kind.isLeased && !kind.isHarmless) this.early.leased++;
     if (kind.isRecent && !kind.isHarmless) this.early.recent++;
     this.byIdleSeconds[idleSecondsBounds.filter((bound) => bound < idleSeconds).length]!++;

@@ -193,7 +193,7 @@ it('evicts blobs that were only read last, but before it refuses a write', () =>
     await fill(cache, 7, 2);
     expect(await present(cache, read)).toEqual(read);
     await fill(cache, 28, 3);
-    expect(cache.evictor.counts).toMatchObject({ leasedBlobs: 0, refusedWrites: 0 });
+    expect(cache.evictor.counts).toMatchObject({ early: { leased: 0 }, refusedWrites: 0 });
   }));
 
 it('evicts leased blobs oldest first if it may', () =>
@@ -203,7 +203,7 @@ it('evicts leased blobs oldest first if it may', () =>
     const left = await present(cache, hashes);
     expect(left.length).toBeGreaterThanOrEqual(34);
     expect(left).toEqual(hashes.slice(-left.length));
-    expect(cache.evictor.counts.leasedBlobs).toBe(45 - left.length);
+    expect(cache.evictor.counts.early.leased).toBe(45 - left.length);
   }));
 
 it.each([
@@ -311,7 +311,7 @@ it('reports for a limited time that it has evicted recently used blobs', () =>
     expect(evictor.earlyEviction).toBeUndefined();
     await fill(cache, 10, 2);
     await cache.settle();
-    expect(evictor.counts).toMatchObject({ recentBlobs: 14 - (await present(cache, read)).length, leasedBlobs: 0 });
+    expect(evictor.counts.early).toEqual({ recent: 14 - (await present(cache, read)).length, leased: 0 });
     expect(evictor.earlyEviction).toBe('recent');
     pass(earlyEvictionReportedSeconds);
     expect(evictor.earlyEviction).toBeUndefined();
