@@ -43,7 +43,6 @@ export interface EditedBlobsDeps {
     readonly nodeId: string;
     readonly durability: Durability;
     readonly chunkSharing: boolean;
-    readonly sharesEdits: boolean;
   };
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly tasks: TaskRunner;
@@ -80,7 +79,7 @@ export class EditedBlobs implements BlobEdits {
 
   async beginBlob(edit: BlobEdit): Promise<BlobSink | undefined> {
     const { backend, config, store, retaining, mayShare } = this.deps;
-    if (!config.sharesEdits || !config.chunkSharing) return undefined;
+    if (!config.chunkSharing) return undefined;
     // A base whose path is known is never converted, so the blob would have no chunks to share.
     if (edit.wholeBase !== undefined && backend.store.findStored(edit.wholeBase)?.isPathKnown) return undefined;
     const isReplicated = backend.replicas() !== undefined;

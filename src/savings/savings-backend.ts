@@ -69,7 +69,7 @@ export interface Replicas {
 export interface OtherNode extends NodeSavings {
   readonly nodeId: string;
   readonly isOnline: boolean;
-  /** False for a node before 0.8.0, and for one whose flags keep edited blobs whole. */
+  /** False for a node whose flags keep edited blobs whole. */
   readonly takesChunked: boolean;
 }
 

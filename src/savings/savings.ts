@@ -44,7 +44,6 @@ export interface SavingsSettings {
   readonly compressionAtRest: boolean;
   readonly chunkSharing: boolean;
   readonly coldAfterSeconds: number;
-  readonly sharesEdits: boolean;
   readonly chunking: Chunking;
   readonly durability: Durability;
   readonly nodeId: string;

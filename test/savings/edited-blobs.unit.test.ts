@@ -108,7 +108,7 @@ it('tries ever less often while an obstacle lasts, and gives up after a day', as
   const convert = vi.fn(async () => ({ isDeferred: true }));
   let isOpen = false;
   const edits = new EditedBlobs({
-    config: { sharesEdits: true, chunkSharing: true },
+    config: { chunkSharing: true },
     backend: { replicas: () => undefined },
     clock,
     tasks: new TaskRunner({ clock, report() {} }),

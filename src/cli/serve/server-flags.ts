@@ -194,7 +194,7 @@ export function addServerFlags(command: Command): void {
   command.option('--no-chunk-sharing', 'do not store large blobs as shared chunks');
   option(
     '--cold-after <time>',
-    'compress and share blobs that were not used for this long (default: 1h, but edited blobs share at once)',
+    'compress and share blobs that were not used for this long (default: 1h); edited blobs share at once',
     parseDuration,
   );
 

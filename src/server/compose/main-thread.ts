@@ -413,7 +413,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
         ...(replication?.capabilities ?? []),
         ...releaseCapabilities,
         ...(engineOf(config).isShared ? settingCapabilities(config) : []),
-        ...(config.chunkSharing && config.sharesEdits ? [takesChunked] : []),
+        ...(config.chunkSharing ? [takesChunked] : []),
       ]);
       await replication?.start(cluster.member);
     },

@@ -148,8 +148,6 @@ export interface ServerConfig {
   readonly chunkSharing: boolean;
   /** A blob is cold when it has not been read or written for this long. */
   readonly coldAfterSeconds: number;
-  /** Whether an edited blob and its base share their chunks before they are cold. Default: unless `coldAfterSeconds` is set. */
-  readonly sharesEdits: boolean;
   /** Memory for the blob index, about 64 bytes per blob. Beyond this limit, lookups read the disk. */
   readonly indexMemoryBytes: number;
   /** Memory for the buffered messages of all calls. Beyond this limit, calls are refused as overloaded. */
@@ -255,7 +253,6 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     compressionAtRest: true,
     chunkSharing: true,
     coldAfterSeconds: 3600,
-    sharesEdits: !settings.coldAfterSeconds,
     indexMemoryBytes: memoryLimits.defaultIndexMemoryBytes,
     messageBudgetBytes: callLimits.messageBudgetBytes,
     streamBudgetBytes: memoryLimits.streamBudgetBytes,

@@ -30,7 +30,6 @@ export const savingsSettings: SavingsSettings = {
   compressionAtRest: true,
   chunkSharing: true,
   coldAfterSeconds: 60,
-  sharesEdits: true,
   durability: 'disk',
   nodeId: 'a',
   chunking: { kind: 'fastcdc', averageBytes: 128 * 1024 },

@@ -114,7 +114,7 @@ it('writes the outboard of a large edit in its one read, and none for a refused 
   await expect.poll(() => readdir(join(edited.data, 'temp'))).toEqual([]);
 });
 
-it.each([{ chunkSharing: false }, { coldAfterSeconds: 3600 }])('writes the blob whole with %o', async (settings) => {
+it.each([{ chunkSharing: false }])('writes the blob whole with %o', async (settings) => {
   const { chunksOf, edit } = await start(settings);
   expect(await edit(first, second)).toBeLessThan(mib / 8);
   expect((await chunksOf(second)).count).toBe(0);
