@@ -121,9 +121,7 @@ export function tokenRights(
     const allowed = grantOperations.filter((each) => allows(both, each, namespace));
     const lacking = allowed.length === 0 ? (wanted[0] ?? 'anything') : wanted.find((each) => !allowed.includes(each));
     if (lacking !== undefined) throw refusal(`${lacking} in ${JSON.stringify(namespace)}`);
-    // Servers before 0.4.0 cannot read `cache`, so it is left out where `write` includes it.
-    const all = allowed.filter((each) => each !== 'cache' || !allowed.includes('write'));
-    return { namespace, operations: wanted.length === 0 ? all : wanted };
+    return { namespace, operations: wanted.length === 0 ? allowed : wanted };
   });
   return { operations: [], grants: mergeGrants(grants) };
 }

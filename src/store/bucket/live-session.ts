@@ -65,7 +65,6 @@ import { SessionEncodings } from './session-encodings.js';
 import { SessionKeyRecords } from './session-key-records.js';
 import { SessionStore } from './session-store.js';
 import { BlobItems } from './write/blob-items.js';
-import { EncodedFormat } from './write/encoded-format.js';
 import { SessionCommits } from './write/session-commits.js';
 
 /** Accumulated records of deleted or relocated blobs that trigger a scan for obsolete ones. */
@@ -306,10 +305,9 @@ export class LiveSession {
     const chunks: ChunkSource = { open: (hash) => this.store.openStored(hash) };
     const found = { kv, objects, cache, chunks, commitLog: this.#commitLog, rows: this.#rows };
     const want = (hash: BlobHash) => deps.use?.want(hash);
-    const format = new EncodedFormat(found);
     const items = new BlobItems({ objects, temporary, session: id, compressesChunks: deps.compressesChunks === true });
     const writing = { ...found, heartbeat: this.#heartbeat, writer, twoPhaseDelete, queue, reads, want };
-    const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects });
+    const commits: SessionCommits = new SessionCommits({ ...writing, deadObjects });
     this.store = new SessionStore({
       ...writing,
       temporary,
@@ -330,7 +328,6 @@ export class LiveSession {
       store: this.store,
       items,
       commits,
-      format,
       fence,
       chunkedReads,
       reclaim: () => this.maintenance.reclaim(),

@@ -32,7 +32,6 @@ import type { ObjectCache } from './read-cache/object-cache.js';
 import type { SessionStore } from './session-store.js';
 import { type BlobItems, chunkedItem } from './write/blob-items.js';
 import { CommitGroup } from './write/commit-group.js';
-import type { EncodedFormat } from './write/encoded-format.js';
 import type { SessionCommits } from './write/session-commits.js';
 
 /** Blobs of one commit that are read and compressed concurrently. */
@@ -48,7 +47,6 @@ export interface SessionEncodingsDeps {
   readonly store: Pick<SessionStore, 'openStored' | 'catchUp' | 'damaged' | 'verify'>;
   readonly items: BlobItems;
   readonly commits: SessionCommits;
-  readonly format: Pick<EncodedFormat, 'obstacle'>;
   readonly fence: Pick<GenerationFence, 'isSuperseded'>;
   readonly chunkedReads: Pick<ChunkedReads, 'mayBeOpen'>;
   readonly reclaim: () => Promise<void>;
@@ -89,7 +87,7 @@ export class SessionEncodings {
   /** Why no blob may be converted now. */
   get obstacle(): string | undefined {
     if (this.deps.rows.catalog.isLoading) return 'conversions wait until this server has loaded the blob index';
-    return this.#isMetadataIncomplete ? 'conversions wait for `cairn rebuild`' : this.deps.format.obstacle;
+    return this.#isMetadataIncomplete ? 'conversions wait for `cairn rebuild`' : undefined;
   }
 
   get #isMetadataIncomplete(): boolean {

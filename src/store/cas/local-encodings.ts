@@ -114,7 +114,7 @@ export class LocalEncodings implements EncodableStore {
     const { digest } = handle;
     const frames: Uint8Array[] = [];
     if ((await compressBlob(handle, (some) => void frames.push(...some), pause)) === undefined) return false;
-    await allow('encoded');
+    await allow();
     await commits.rewrite(digest.hash, {
       appliesTo: isCompressible,
       commit: (row) =>
@@ -138,7 +138,7 @@ export class LocalEncodings implements EncodableStore {
     try {
       const table = await compressBlob(handle, write, pause);
       if (table === undefined) return false;
-      await allow('encoded');
+      await allow();
       const compressed = { temporary: file!, table: table.bytes, storedSize: table.storedSize };
       isCommitted = await commits.rewrite(digest.hash, {
         appliesTo: isCompressible,
@@ -155,7 +155,7 @@ export class LocalEncodings implements EncodableStore {
     assert(digest.size > storeLimits.packedBlobBytesMax, 'a chunked blob is large');
     assert(manifest.chunkCount > 1, 'a blob is not its own chunk');
     return run(async () => {
-      await allow('encoded');
+      await allow();
       // In `memory` durability, a crash must not take the chunks and leave the record.
       await catalog.makeDurable();
       if (creates && !collectable) quota?.want(digest.hash);

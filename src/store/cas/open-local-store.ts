@@ -29,7 +29,7 @@ import { type Recovered, recover } from './recovery.js';
 import type { IndexHome } from './rows/index-db.js';
 import { saveTable } from './rows/table-file.js';
 import { SpaceGate } from './space-gate.js';
-import { type NewerRecords, openStoreFile } from './store-file.js';
+import { openStoreFile } from './store-file.js';
 import type { StoreReport } from './store-report.js';
 import { SyncFailure } from './sync-failure.js';
 import { Upkeep } from './upkeep.js';
@@ -122,8 +122,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       await reserve.close();
       await storeFile.release();
     };
-    const allow = (records: NewerRecords) => storeFile.allow(records);
-    const { id } = storeFile;
+    const { id, allow } = storeFile;
     return assemble(options, { id, files, openFiles, syncFailure, reserve, loss, watchers, recovered, allow, release });
   } catch (error) {
     progress?.close();
@@ -153,7 +152,7 @@ interface Assembly {
   readonly loss: LogLoss;
   readonly watchers: Listeners<[SharedChange]>;
   readonly recovered: Recovered;
-  readonly allow: (records: NewerRecords) => Promise<void>;
+  readonly allow: () => Promise<void>;
   readonly release: () => Promise<void>;
 }
 

@@ -124,7 +124,7 @@ export class PackedCompression implements LogCompression {
       },
     );
     if (table === undefined) return void markIncompressible(this.deps, digest.hash);
-    await this.deps.allow('encoded');
+    await this.deps.allow();
     return compressedPackedRecord(digest, frames, collectable);
   }
 }

@@ -4,13 +4,12 @@
 //
 // Three sets of feature bits define what a version that does not know a bit may do: use the directory freely
 // (compatible), only read it (read-only), or nothing (incompatible). Three bits are in use, all incompatible: the log
-// has collectable blobs, key records, or compressed and chunked blobs.
+// may have collectable blobs (1), key records (2), or compressed and chunked blobs (4). A new store has all three.
 
 import { join, resolve } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { type Random, uniqueName } from '../../base/random.js';
-import type { Collectable } from '../../base/store/blob-store.js';
 import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checkedLines } from '../../lib/log/small-file.js';
@@ -27,8 +26,11 @@ export interface StoreFileDeps {
 export interface StoreFile {
   /** 32 hex digits, chosen when the directory was first used. */
   readonly id: string;
-  /** Makes versions that do not know such records refuse the directory. Resolves when that is durable. */
-  allow(records: NewerRecords): Promise<void>;
+  /**
+   * Sets the three bits, and resolves when that is durable. Call it before a record that needs one. Opening sets none: the
+   * disk may be full, and a server that is refused by its cluster must leave the directory as it was.
+   */
+  allow(): Promise<void>;
   /** The path of the lock if another process could now take it, because the file was deleted or replaced. */
   findDisplacedLock(): Promise<string | undefined>;
   /** Releases the lock. Idempotent. */
@@ -42,15 +44,7 @@ const lockText = /^(?:(\d{1,10})\n)?$/;
 const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
 const noBits = '00000000';
-const incompatibleBits = { collectable: 1, keyRecords: 2, encoded: 4 } as const;
-const knownBits = incompatibleBits.collectable | incompatibleBits.keyRecords | incompatibleBits.encoded;
-/** Kinds of records that the first version did not know. */
-export type NewerRecords = keyof typeof incompatibleBits;
-
-/** What must be allowed before a collectable blob is written. */
-export function recordsFor(collectable: Collectable): NewerRecords {
-  return collectable === 'chunk' ? 'encoded' : 'collectable';
-}
+const knownBits = 0b111;
 
 /**
  * Locks the directory for this process. If it is empty, makes it a store that only its owner and group can enter. Throws
@@ -67,19 +61,15 @@ export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
   const lock = await lockStore(deps);
   try {
     const id = (await readStoreId(deps)) ?? (await createStoreId(deps));
-    const allowed = new Map<NewerRecords, Promise<void>>();
-    /** Serializes changes to the file. */
-    let changed: Promise<unknown> = Promise.resolve();
+    let allowing: Promise<void> | undefined;
     let released: Promise<void> | undefined;
     return {
       id,
-      allow(records) {
-        let allowing = allowed.get(records);
-        if (allowing === undefined) {
-          allowing = changed.then(() => setIncompatible(deps, incompatibleBits[records]));
-          allowed.set(records, allowing);
-          changed = allowing.catch(() => allowed.delete(records));
-        }
+      allow() {
+        allowing ??= setIncompatible(deps).catch((error: unknown) => {
+          allowing = undefined;
+          throw error;
+        });
         return allowing;
       },
       findDisplacedLock: async () => ((await lock.isAtPath?.()) === false ? join(directory, lockName) : undefined),
@@ -163,17 +153,17 @@ async function createStoreId({ fs, directory, random }: StoreFileDeps): Promise<
   return id;
 }
 
-/** Replaces a lost or damaged file by one that allows all kinds of records. The caller must have the lock. */
+/** Replaces a lost or damaged file by a new one. The caller must have the lock. */
 export function replaceStoreFile({ fs, directory, random }: StoreFileDeps): Promise<void> {
-  return replaceFile(fs, join(directory, fileName), Buffer.from(formatStoreText(uniqueName(random), knownBits)));
+  return replaceFile(fs, join(directory, fileName), Buffer.from(formatStoreText(uniqueName(random))));
 }
 
-async function setIncompatible({ fs, directory }: StoreFileDeps, bit: number): Promise<void> {
+async function setIncompatible({ fs, directory }: StoreFileDeps): Promise<void> {
   const path = join(directory, fileName);
   const text = (await readText(fs, path)) ?? '';
   const body = text.slice(0, text.lastIndexOf('crc '));
   const changed = body.replace(/(?<=\nincompatible )[0-9a-f]{8}(?=\n)/, (bits) =>
-    (Number.parseInt(bits, 16) | bit).toString(16).padStart(8, '0'),
+    (Number.parseInt(bits, 16) | knownBits).toString(16).padStart(8, '0'),
   );
   if (changed !== body) await replaceFile(fs, path, new TextEncoder().encode(checkedLines.encode(changed)));
 }
@@ -194,14 +184,14 @@ async function readText(fs: FileSystem, path: string): Promise<string | undefine
   }
 }
 
-function formatStoreText(id: string, incompatible = 0): string {
+function formatStoreText(id: string): string {
   const lines = [
     firstLine,
     `store ${id}`,
     `format ${formatVersion}`,
     `compatible ${noBits}`,
     `read-only ${noBits}`,
-    `incompatible ${incompatible.toString(16).padStart(8, '0')}`,
+    `incompatible ${knownBits.toString(16).padStart(8, '0')}`,
   ];
   return checkedLines.encode(`${lines.join('\n')}\n`);
 }

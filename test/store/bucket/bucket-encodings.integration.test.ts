@@ -432,19 +432,15 @@ describe('the chunks of a blob', () => {
     }));
 });
 
-it('writes nothing that an older release cannot read while one has a session, and then marks the bucket', () =>
+it('raises the format of a bucket when it opens it', () =>
   withTurningNodes(async (nodes) => {
-    const store = await nodes.start(maintained);
-    const format = () => /format (\d)/.exec(Buffer.from(nodes.objects.get('CAIRN')!).toString())?.[1];
-    for (const bytes of [large, noise]) await store.write(bytes);
-    await compress(store, noise);
-    await nodes.kv.txn({ success: [{ kind: 'put', key: sessionKey('old'), value: textKey('loading older guest') }] });
-    await expect.poll(() => store.encodings.obstacle).toContain('older');
-    await expect(compress(store, large)).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(storeChunks(store, chunked)).rejects.toMatchObject({ code: 'unavailable' });
-    expect(format()).toBe('1');
-    await nodes.kv.txn({ success: endOfSession('old') });
-    await compress(store, large);
-    expect([format(), store.encodings.obstacle]).toEqual(['2', undefined]);
-    await expect.poll(() => namesIn(nodes, 'large/')).toHaveLength(1);
+    const text = () => Buffer.from(nodes.objects.get('CAIRN')!).toString();
+    const first = await nodes.start();
+    await first.write(noise);
+    await first.close();
+    const marked = text();
+    expect(marked).toContain('format 2');
+    nodes.objects.set('CAIRN', Buffer.from(marked.replace('format 2', 'format 1')));
+    const second = await nodes.start();
+    expect([text(), await readBytes(second, hashOf(noise))]).toEqual([marked, Buffer.from(noise)]);
   }));

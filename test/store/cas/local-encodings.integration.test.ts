@@ -112,22 +112,6 @@ describe.each(forms)('$name', ({ blob, convert, encoding }) => {
     }
   });
 
-  it('makes older releases refuse the directory, and not before the conversion', async () => {
-    const { disk, store } = await storeWith(blob);
-    const bits = async () => {
-      const text = Buffer.alloc(1000);
-      await (await disk.fs.open('/data/CAIRN', 'read'))!.read(text, 0);
-      return /incompatible (\w+)/.exec(text.toString())?.[1];
-    };
-    const noise = named(seededRandom(1).bytes(size));
-    await store.write(noise.bytes);
-    await compress(store, noise);
-    await store.paths.keep(noise.digest.hash);
-    expect(await bits()).toBe('00000000');
-    await convert(store, blob);
-    expect(await bits()).toBe('00000004');
-  });
-
   it.each([undefined, true] as const)('keeps `collectable: %s`, and can be promoted', async (collectable) => {
     const { store } = await storeWith(blob, collectable);
     await convert(store, blob);

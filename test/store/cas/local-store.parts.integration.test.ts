@@ -1,8 +1,9 @@
 // The log records which blobs are collectable, so everything derived from it agrees.
 
 import { existsSync } from 'node:fs';
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { checkedLines } from '../../../src/lib/log/small-file.js';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
@@ -70,14 +71,16 @@ it('knows them when their rows are not in memory, and after compaction', () =>
     await store.close();
   }));
 
-it('locks out older versions from the first collectable blob on', () =>
+it('sets the feature bits of an old directory before its first collectable blob', () =>
   withDirectory(async (directory) => {
+    const lines = `store ${'0'.repeat(32)}\nformat 1\ncompatible 00000000\nread-only 00000000\nincompatible 00000000\n`;
+    await writeFile(join(directory, 'CAIRN'), checkedLines.encode(`CAIRN blob store\n${lines}`));
     const store = await openStoreIn(directory);
     const bits = async () => /incompatible \d+/.exec(await readFile(join(directory, 'CAIRN'), 'utf8'))?.[0];
     await writeAll(store, 1);
     expect(await bits()).toBe('incompatible 00000000');
     await writeAll(store, 1, true);
-    expect(await bits()).toBe('incompatible 00000001');
+    expect(await bits()).toBe('incompatible 00000007');
     await store.close();
   }));
 

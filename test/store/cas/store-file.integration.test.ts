@@ -55,7 +55,7 @@ describe('the store file', () => {
     await first.release();
     expect((await readdir(directory)).sort()).toEqual(['CAIRN', 'LOCK']);
     const text = await readFile(join(directory, 'CAIRN'), 'latin1');
-    expect(text).toBe(storeText((lines) => (lines.store = first.id)));
+    expect(text).toBe(storeText((lines) => Object.assign(lines, { store: first.id, incompatible: '00000007' })));
     const second = await open();
     expect(second.id).toBe(first.id);
     await second.release();
@@ -84,17 +84,19 @@ describe('the store file', () => {
     expect(await codeOf(open)).toBe('no error');
   });
 
-  test('locks out older versions before the first collectable blob or key record', async () => {
+  test('gets all feature bits when a record needs one', async () => {
+    await writeFile(join(directory, 'CAIRN'), storeText());
     const file = await open();
-    await Promise.all([file.allow('collectable'), file.allow('keyRecords'), file.allow('collectable')]);
+    expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(storeText());
+    await Promise.all([file.allow(), file.allow()]);
     const text = storeText((lines) => {
       lines.store = file.id;
-      lines.incompatible = '00000003';
+      lines.incompatible = '00000007';
     });
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(text);
     await file.release();
     const again = await open();
-    await again.allow('collectable');
+    await again.allow();
     await again.release();
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(text);
   });
@@ -202,7 +204,7 @@ describe('the store file', () => {
         fs.inject = ({ number }) => (number === operation ? 'crash' : undefined);
         const random = seededRandom(seed);
         const opened = await openStoreFile({ fs, directory: '/data', random }).catch(() => undefined);
-        await opened?.allow('collectable').catch(() => {});
+        await opened?.allow().catch(() => {});
         fs.stop();
         for (let variant = 0; variant < 8; variant++) {
           const next = await openStoreFile({ fs: fs.crash(seed + variant), directory: '/data', random });

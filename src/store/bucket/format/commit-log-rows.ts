@@ -103,13 +103,12 @@ export interface Session {
   readonly node: string;
   /** A guest has no clients and only does maintenance. */
   readonly isGuest: boolean;
-  /** False for releases before 0.3.0, which cannot read compressed or chunked blobs. */
-  readonly readsEncoded: boolean;
-  /** `indexing` while it may need the sorted runs that it began with. Undefined for releases before 0.4.0. */
+  /** `indexing` while it may need the sorted runs that it began with. Undefined in a row from before 0.4.0. */
   readonly index: 'indexing' | 'indexed' | undefined;
 }
 
-export function encodeSession({ state, node, isGuest, index }: Omit<Session, 'readsEncoded'>): Uint8Array {
+/** A server of 0.11.0 converts no blob beside a session without the word `encoded`. */
+export function encodeSession({ state, node, isGuest, index }: Session): Uint8Array {
   return textKey(`${state} ${node} ${isGuest ? 'guest' : 'server'} encoded ${index}`);
 }
 
@@ -117,7 +116,7 @@ export function decodeSession(value: Uint8Array): Session {
   const [state, node, role, ...capabilities] = decoder.decode(value).split(' ');
   if ((state !== 'loading' && state !== 'ready') || node === undefined) throw damaged('session');
   const index = capabilities.find((word) => word === 'indexing' || word === 'indexed');
-  return { state, node, isGuest: role === 'guest', readsEncoded: capabilities.includes('encoded'), index };
+  return { state, node, isGuest: role === 'guest', index };
 }
 
 /** Counts of objects on which the bucket and the metadata disagree. */

@@ -1,7 +1,7 @@
 // The format of log objects, each written by one commit or one pack (docs/reference/formats.md). An object is a
 // sequence of records (see `lib/log/record.ts`), salted with its name. The first record is the table of contents. It
 // lists all other records and the entries that have none, such as deletions, so a node that follows the log reads only
-// that record. It has version 2 only if it has an entry that releases before 0.3.0 would misread.
+// that record. Its version 1 is a subset of version 2, without compressed blobs, chunked blobs and shared chunks.
 
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -101,12 +101,6 @@ export function isPlaced(entry: Entry): entry is PlacedEntry {
   return 'size' in entry;
 }
 
-/** Whether the entry is about a compressed blob, a chunked blob or a shared chunk, which older releases do not know. */
-export function isEncoded(entry: LogItem['entry']): boolean {
-  if (!('collectable' in entry)) return false;
-  return entry.collectable === 'chunk' || entry.encoding === 'compressed' || entry.encoding === 'chunked';
-}
-
 function flagsOf(entry: LogItem['entry']): number {
   if (!('collectable' in entry)) return 0;
   return (
@@ -177,8 +171,7 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
     encodeRecordHead(view, offset, record, checksum, offset);
     bytes.set(record.payload, offset + recordHeadBytes(record.meta.length, record.payload.length));
   };
-  const version = items.some(({ entry }) => isEncoded(entry)) ? encodedVersion : plainVersion;
-  put({ type: contentsType, version, meta, payload }, 0);
+  put({ type: contentsType, version: encodedVersion, meta, payload }, 0);
   for (const [i, { record }] of items.entries()) if (record !== undefined) put(record, offsets[i]!);
   return { bytes, contents: bytes.subarray(0, contentsBytes) };
 }

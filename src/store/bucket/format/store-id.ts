@@ -1,6 +1,6 @@
 // Pairs a bucket with its metadata by a store id that both hold. A bucket whose metadata is different or lost is
-// refused before anything in it is changed. The object with the id also names the format, which keeps older releases
-// out of a bucket with compressed or chunked blobs.
+// refused before anything in it is changed. The object with the id also names the format. Format 1 is a subset
+// of format 2, so a server raises it when it opens the bucket.
 
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
@@ -26,7 +26,7 @@ export interface StoreIdDeps {
 /** Initializes a new store if neither side has an id. Fails with `failed_precondition` if they do not match. */
 export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   const { kv, objects, random, report, adoptsBucket = false } = deps;
-  const found = (await readStoreObject(objects))?.id;
+  const { id: found, format } = (await readStoreObject(objects)) ?? {};
   const known = await kv.get(storeIdKey);
   if (known === undefined) {
     if (!adoptsBucket && (found !== undefined || (await findSession(objects, async () => true)))) {
@@ -43,7 +43,13 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     return ensureStoreId(deps);
   }
   const id = new TextDecoder().decode(known.value);
-  if (found === id) return id;
+  const write = () => objects.put(storeObject, [encodeStoreObject(id, encodedFormat)]);
+  const rewrite = () => write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
+  if (found === id) {
+    // After a failure, a program that knows only format 1 still stops at the version of a table of contents.
+    if (format === plainFormat) await rewrite();
+    return id;
+  }
   if (found !== undefined) {
     throw new CairnError(
       'failed_precondition',
@@ -51,7 +57,6 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     );
   }
   const hasObjects = (await kv.range(prefixRange(textKey(`${commitLogPrefix}log/`)), { limit: 1 })).items.length > 0;
-  const write = () => writeStoreObject(objects, id, plainFormat);
   if (!hasObjects) {
     await write();
     return id;
@@ -64,16 +69,8 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     );
   }
   report('error', `the bucket has lost its object ${storeObject}: remove any lifecycle rule that expires objects`, {});
-  await write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
+  await rewrite();
   return id;
-}
-
-/** Makes releases before 0.3.0 refuse the bucket at startup. */
-export async function markAsEncoded({ kv, objects }: Pick<StoreIdDeps, 'kv' | 'objects'>): Promise<void> {
-  if ((await readStoreObject(objects))?.format === encodedFormat) return;
-  const known = await kv.get(storeIdKey);
-  if (known === undefined) throw new CairnError('unavailable', "the metadata no longer has the bucket's store id");
-  await writeStoreObject(objects, keyText(known.value), encodedFormat);
 }
 
 /** Whether any log object was written by a session that passes the test. */
@@ -95,10 +92,6 @@ export async function refuseWithoutBucket(kv: Pick<KvStore, 'get'>): Promise<voi
   if ((await kv.get(storeIdKey)) === undefined) return;
   const message = 'this metadata belongs to blobs in an object store: specify it with --store';
   throw new CairnError('failed_precondition', message);
-}
-
-function writeStoreObject(objects: Pick<ObjectStore, 'put'>, id: string, format: string): Promise<void> {
-  return objects.put(storeObject, [encodeStoreObject(id, format)]);
 }
 
 function encodeStoreObject(id: string, format: string): Uint8Array {

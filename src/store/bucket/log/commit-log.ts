@@ -101,11 +101,6 @@ export class CommitLog {
     return [...this.#sessions.keys()];
   }
 
-  /** The names of the nodes, guests included, that cannot read compressed or chunked blobs. */
-  get olderNodes(): string[] {
-    return [...this.#sessions.values()].flatMap(({ node, readsEncoded }) => (readsEncoded ? [] : [node]));
-  }
-
   /** Whether the server with this name has a live session. */
   hasSessionOf(name: string): boolean {
     return [...this.#sessions.values()].some(({ node, isGuest }) => node === name && !isGuest);

@@ -12,14 +12,13 @@ import { largeObjectAt } from '../blob-reader.js';
 import type { DeadObjects } from '../delete/dead-objects.js';
 import type { TwoPhaseDelete } from '../delete/two-phase-delete.js';
 import { decodeLargeObjectRecord } from '../format/large-object.js';
-import { type BlobItem, isEncoded } from '../format/log-object.js';
+import type { BlobItem } from '../format/log-object.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { CommitWriter } from '../log/commit-writer.js';
 import type { Heartbeat } from '../log/heartbeat.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
-import type { EncodedFormat } from './encoded-format.js';
 
 export interface SessionCommitsDeps {
   readonly cache: ObjectCache;
@@ -31,7 +30,6 @@ export interface SessionCommitsDeps {
   readonly reads: Pick<OpenReads, 'begin'>;
   readonly deadObjects: Pick<DeadObjects, 'addLarge'>;
   readonly queue: CommitQueue;
-  readonly format: Pick<EncodedFormat, 'allow'>;
   /** As in `BlobUse`. */
   readonly want: (hash: BlobHash) => void;
 }
@@ -48,7 +46,7 @@ export class SessionCommits {
     collectable: Collectable | undefined,
     itemOf: (collectable: Collectable | undefined) => Promise<BlobItem>,
   ): Promise<boolean> {
-    const { queue, rows, heartbeat, format, want } = this.deps;
+    const { queue, rows, heartbeat, want } = this.deps;
     const loading = rows.catalog.preload([hash]);
     if (loading !== undefined) await loading;
     // Nothing may yield between the last check here and `tryBegin`.
@@ -67,7 +65,6 @@ export class SessionCommits {
     queue.tryBegin(hash);
     try {
       const item = await itemOf(rows.collectableFor(hash, collectable));
-      if (isEncoded(item.entry)) await this.#orDiscard(item, format.allow());
       return await this.#replace(item);
     } finally {
       queue.end(hash);
@@ -82,9 +79,8 @@ export class SessionCommits {
 
   /** Appends the item even if the blob already exists. The item may point to the blob's current large object. */
   async import(item: BlobItem): Promise<void> {
-    const { queue, writer, format } = this.deps;
+    const { queue, writer } = this.deps;
     const { hash } = item.entry;
-    if (isEncoded(item.entry)) await format.allow();
     for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
     queue.tryBegin(hash);
     try {
@@ -96,12 +92,12 @@ export class SessionCommits {
 
   /** Replaces the blob's record if its row passes the test, and returns whether it did. The blob keeps its flag. */
   async convert(item: BlobItem, appliesTo: (row: BlobRow) => boolean): Promise<boolean> {
-    const { twoPhaseDelete, queue, writer, rows, format } = this.deps;
+    const { twoPhaseDelete, queue, writer, rows } = this.deps;
     const { hash } = item.entry;
     // After a failed delete of its own, this node cannot trust its rows until the outcome is settled.
     const untilFree = () =>
       twoPhaseDelete.untilDecided(hash) ?? writer.settle() ?? queue.settled(hash) ?? writer.waitForSpace();
-    for (let waiting: Promise<void> | undefined = format.allow(); waiting !== undefined; waiting = untilFree()) {
+    for (let waiting = untilFree(); waiting !== undefined; waiting = untilFree()) {
       await this.#orDiscard(item, waiting);
     }
     const row = rows.catalog.find(hash);

@@ -34,8 +34,8 @@ export interface LocalKeyRecordsDeps {
   readonly commits: CommitQueue;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
-  /** Sets the feature bit that makes older versions, which would lose key records, refuse the directory. */
-  readonly allow: (records: 'keyRecords') => Promise<void>;
+  /** See `StoreFile.allow`. */
+  readonly allow: () => Promise<void>;
   readonly recentKeyRecords: RecentKeyRecords;
   /** Must also find the rows of key records. */
   readonly locator: BlobLocator;
@@ -72,7 +72,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
     await this.deps.run(async () => {
       const { reserve, gate, allow, log } = this.deps;
       if (reserve.isFull) await (gate?.makeFree(0) ?? reserve.refill());
-      await allow('keyRecords');
+      await allow();
       await log.waitForSpace();
       await allDone(keyRecords.map((keyRecord) => this.#write(keyRecord, replaces)));
     });

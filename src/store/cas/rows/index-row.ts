@@ -138,10 +138,10 @@ export function decodeState(value: Uint8Array): IndexState {
   };
 }
 
-/** Uses the oldest version that holds the totals, which older releases can read. Tombstones are not counted. */
+/** Tombstones are not counted. */
 export function encodeUsage(usage: SegmentUsage, otherEntries: readonly Uint8Array[] = []): Uint8Array {
   const segments = usage.segmentIds().filter((id) => usage.blobBytes(id) > 0);
-  const usageVersion = usage.savedBytes + usage.chunkBytes > 0 ? 3 : usage.keyRecords > 0 ? 2 : 1;
+  const usageVersion = usageTotals.length;
   const totals = usageTotals[usageVersion - 1]!;
   const headBytes = usageHeadBytes + 8 * totals.length;
   const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length);

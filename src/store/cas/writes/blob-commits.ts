@@ -31,7 +31,6 @@ import {
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
 import { isPathKnown } from '../rows/table-slot.js';
-import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { BatchCommit, type BatchCommitDeps } from './batch-commit.js';
 import type { CommitQueue } from './commit-queue.js';
@@ -49,8 +48,8 @@ export interface BlobCommitsDeps extends OldFilesDeps {
   /** See `LocalStoreOptions`. */
   readonly compresses: boolean;
   readonly uses: BlobUses;
-  /** Sets the feature bit that makes older versions, which would lose such records, refuse the directory. */
-  readonly allow: (records: NewerRecords) => Promise<void>;
+  /** See `StoreFile.allow`. */
+  readonly allow: () => Promise<void>;
 }
 
 /** A new record for a blob whose content the caller has verified. */
@@ -121,8 +120,7 @@ export class BlobCommits {
       ];
     }
     const packed = blobs.filter((blob) => blob.kind === 'packed');
-    if (collectable) await this.deps.allow(recordsFor(collectable));
-    if (packed.some(({ digest, bytes }) => bytes.length < digest.size)) await this.deps.allow('encoded');
+    if (collectable || packed.some(({ digest, bytes }) => bytes.length < digest.size)) await this.deps.allow();
     return new BatchCommit(this.#batchDeps, packed, collectable).run({ packs, signal });
   }
 
@@ -145,8 +143,7 @@ export class BlobCommits {
     const { files, quota } = this.deps;
     try {
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (collectable) await this.deps.allow(recordsFor(collectable));
-      if (spooledSize(spooled) < digest.size) await this.deps.allow('encoded');
+      if (collectable || spooledSize(spooled) < digest.size) await this.deps.allow();
       const confirming = this.stored.confirmFile(digest.hash);
       if (confirming !== undefined) await confirming;
       const reused = this.#reusedRow(digest.hash, collectable);
@@ -352,7 +349,7 @@ export class BlobCommits {
   ): Promise<void> {
     const { log, catalog, files, durability, lagging, syncFailure } = this.deps;
     // A record that outlives its unsynced file loses the blob, so a file that replaces another copy is always synced.
-    // So is a compressed file: recovery, also that of 0.3.0, verifies an unsynced file as a plain one.
+    // So is a compressed file: recovery verifies an unsynced file as a plain one.
     const lazily = durability === 'memory' && !catalog.has(digest.hash) && about.storedSize === undefined;
     const replaced = await this.#replacedFile(digest.hash);
     const name = await files.adopt(temporary, digest.hash);
