@@ -61,7 +61,7 @@ export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved'> {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly tasks: TaskRunner;
-  /** Why the store must not get compressed or chunked records now, such as a server of an older release. */
+  /** Why the store must not get compressed or chunked records now, such as maintenance. */
   obstacle(): Promise<string | undefined>;
   readonly trust: Pick<StoreTrust, 'state'>;
 }

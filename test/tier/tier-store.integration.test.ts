@@ -160,6 +160,7 @@ it('withholds the end of a blob that the upstream sends for another SHA-256, als
   vi.spyOn(TierClient.prototype, 'readKeys').mockResolvedValue({
     records: [{ key: wrong, value: encodeAlias(digest) }],
     isCutOff: false,
+    unleased: [],
   });
   for (let attempt = 0; attempt < 2; attempt++) await expectNoEnd(await sha256.open(wrong));
   expect(await local.keyRecords.read([wrong])).toEqual([undefined]);

@@ -154,7 +154,7 @@ export function shortIdOfKey(key: Uint8Array): string | undefined {
   return id !== undefined && isShortToken({ id }) ? id : undefined;
 }
 
-/** Whether a token is a saved login of `cairn login` or the web UI. In every release, only its label shows that. */
+/** Whether a token is a saved login of `cairn login` or the web UI. Only its label shows that. */
 export function isSavedLogin({ label, parent }: Pick<TokenRecord, 'label' | 'parent'>): boolean {
   return parent === undefined && (label === 'browser' || label.startsWith('login on '));
 }

@@ -124,7 +124,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     authenticator.forgetAll();
     deps.onKeysRead?.();
   };
-  // Finishes revocations that were left incomplete by a crash, an older release, or a login that ended by itself.
+  // Finishes revocations that were left incomplete by a crash, or by a login that ended by itself.
   let sweeping = Promise.resolve();
   const sweep = (of?: Credential) => {
     sweeping = sweeping

@@ -41,7 +41,7 @@ export type LinkTarget =
   | TreeFileTarget
   | FileUploadTarget;
 
-/** A file of a named tree. Its kind is `blob`, so that a node of an earlier release also serves only this file. */
+/** A file of a named tree. Links that have been handed out have the kind `blob` for it. */
 interface TreeFileTarget {
   readonly kind: 'blob';
   readonly hash: string;

@@ -1,5 +1,5 @@
-// Revokes tokens whose parent login or token is gone. It deletes their records, so that older releases, which ignore
-// parents, reject them too. Each link is deleted after its descendants, so the operation is idempotent, survives
+// Revokes tokens whose parent login or token is gone. It deletes their records.
+// Each link is deleted after its descendants, so the operation is idempotent, survives
 // interruption, and can run on several servers concurrently.
 
 import { metadataLimits } from '../../base/limits/metadata.js';

@@ -13,8 +13,8 @@ import type { SigningKeys } from './signing-keys.js';
 
 /**
  * `access` and `refresh` belong to a login, `token` is a long-lived token, and `node` identifies a node. `scoped` is a
- * `token` with only grants, which 0.2.0 rejects as an unknown kind. `exchanged` was created with an OIDC token.
- * `upload` is a `link` that uploads a file, which 0.5.0 rejects as an unknown kind.
+ * `token` with only grants. `exchanged` was created with an OIDC token.
+ * `upload` is a `link` that uploads a file.
  */
 export type TokenKind = 'access' | 'refresh' | 'token' | 'scoped' | 'node' | 'link' | 'upload' | 'exchanged';
 
@@ -30,7 +30,7 @@ export interface TokenClaims {
   readonly expiresAt: number | undefined;
   /** JSON that a token without a record carries. Its holder can read it. */
   readonly data?: unknown;
-  /** Of an exchanged token. It is not in `data`, which 0.3.0 reads as a list of grants. */
+  /** Of an exchanged token. Its `data` is the list of grants. */
   readonly origin?: Pick<Principal, 'job' | 'run'>;
 }
 
@@ -149,7 +149,7 @@ export class SignedTokens {
   }
 }
 
-/** The same in every release. Only this text shows another node that its token has a wrong signature, and has not expired. */
+/** Only this text shows another node that its token has a wrong signature, and has not expired. */
 export const invalidTokenMessage = 'the token is invalid';
 
 function invalidToken(): CairnError {

@@ -96,7 +96,7 @@ export class UploadRouter implements UploadFinder {
     return best;
   }
 
-  /** A node that fails, or whose release lacks the call, cannot continue the upload either. */
+  /** A node that fails cannot continue the upload either. */
   async #statusAt(nodeId: string, name: string): Promise<UploadStatus | undefined> {
     try {
       const status = await this.peers.uploadsOf(nodeId).status(name);

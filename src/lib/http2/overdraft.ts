@@ -13,7 +13,7 @@ import type { OpenStreams } from './open-streams.js';
 
 /**
  * The bytes by which the streams of a used connection may exceed their windows. The first window, this and one more
- * message must fit in `clientReplayBufferBytesMax`, also in released clients.
+ * message must fit in `clientReplayBufferBytesMax`, which clients have built in.
  */
 export const overdraftBytes = 896 * kib;
 /** Connections with an overdraft per thread and listener, and the unconsumed excess at which one loses it. */

@@ -3,7 +3,7 @@
 // histories.
 //
 // A follower that finds the loss may still be starting, and then has no status to report it in. It therefore sends the
-// leader evidence: a rejection at index 0 whose hint is a committed entry. Leaders of releases before 0.4.0 ignore it.
+// leader evidence: a rejection at index 0 whose hint is a committed entry.
 
 import type { AppendResponse, Message } from './message.js';
 import type { NodeId } from './node-id.js';

@@ -1,4 +1,4 @@
-// The secret that protects the peer port. In every release, each call but `Hello` must carry the group id, which
+// The secret that protects the peer port. Each call but `Hello` must carry the group id, which
 // derives from the random ids of the initial members. So the id serves as the secret: once accounts exist, `Hello`
 // reveals it only to callers that already know it. Members keep it in their state, however long they are down. A new
 // node gets it from a file that every member writes.

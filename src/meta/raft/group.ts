@@ -16,7 +16,7 @@ export interface Member {
   readonly address: string;
 }
 
-/** The entry version that every release understands. */
+/** The entry version of a group that has never raised it. */
 export const firstVersion = 1;
 
 /** From this version, the group's servers may replicate blobs. It locks out release 0.1.0, which would delete them. */

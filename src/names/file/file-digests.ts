@@ -1,6 +1,6 @@
 // The BLAKE3 digest of a file version's whole content. Uploads do not compute it. That of a single chunk is in the
 // manifest. A longer file is read once, on the first request, and the result is saved in the version's row, so that it
-// is backed up and deleted with the version, by older releases too.
+// is backed up and deleted with the version.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { NameLocks } from '../../base/async/name-locks.js';

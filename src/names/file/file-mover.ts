@@ -1,5 +1,5 @@
-// Renames files. One transaction moves a file's row by name and rewrites its row by id. Every other change, also that of
-// an older release, is conditional on one of these two rows, and so retries. The version rows, which are the GC roots,
+// Renames files. One transaction moves a file's row by name and rewrites its row by id. Every other change
+// is conditional on one of these two rows, and so retries. The version rows, which are the GC roots,
 // are keyed by id and stay as they are. A move never replaces a file. A move under a stricter keep rule starts a grace period.
 
 import { allDone } from '../../base/async/all-done.js';

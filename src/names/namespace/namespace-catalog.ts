@@ -172,10 +172,7 @@ function changed(before: NamespaceSettings | undefined, changes: NamespaceSettin
   return settings;
 }
 
-/**
- * Release 0.7.0 takes a `keep` with `withinSeconds` for malformed, and without a `keep` it would apply an outer rule. So
- * such a rule has a field of its own, beside one that keeps all versions.
- */
+/** A rule with `withinSeconds` is stored in a field of its own, beside a `keep` that keeps all versions. */
 function encodeSettings(row: Omit<NamespaceSettings, 'namespace'>): Uint8Array {
   const stored = row.keep?.withinSeconds ? { ...row, keep: { last: 2 ** 32 - 1 }, timedKeep: row.keep } : row;
   return Buffer.from(JSON.stringify(stored));

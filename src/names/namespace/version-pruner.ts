@@ -1,6 +1,6 @@
 // Applies the keep rules of namespaces to their files and named trees. Each server prunes the names that it has just
 // written, and a namespace whose quota would refuse a write. One server also scans all names with a rule, when the rules
-// change and every hour. That covers grace periods, and the writes of a server that has crashed or runs an older release.
+// change and every hour. That covers grace periods, and the writes of a server that has crashed.
 // It uses the ordinary `prune`, so pins and read holds keep their content.
 
 import { agreedTime, type Clock } from '../../base/clock.js';

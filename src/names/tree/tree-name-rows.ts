@@ -77,7 +77,7 @@ interface VersionJson {
   readonly omissions?: TreeOmissions;
   readonly by?: unknown;
   readonly message?: string | undefined;
-  /** In place of `by`, for whose writer earlier releases would show the whole version. Null without a writer. */
+  /** In place of `by`, if the writer has sent only an edit of the version. Null without a writer. */
   readonly editBy?: unknown;
   readonly lastEdit?: number | undefined;
   readonly restored?: true | undefined;

@@ -1,5 +1,5 @@
 // The file `evicted-keys`, which a cache writes when it stops (docs/reference/formats.md, "Evicted and refused keys"). It
-// names the end of the log, so it is void once any other process has changed the store, also one of an earlier release.
+// names the end of the log, so it is void once any other process has changed the store.
 
 import { join } from 'node:path';
 import { readFrames, writeFrames } from '../../lib/log/frame-file.js';

@@ -1,6 +1,5 @@
 // Opens a server's local store and metadata. Opening them needs some disk space. If the disk is full and has no
-// reserve, as in a directory that an older release has filled, the blob index is deleted to free space for the
-// metadata.
+// reserve, the blob index is deleted to free space for the metadata.
 
 import { join } from 'node:path';
 import { refuseUnfinishedRestore } from '../../backup/unfinished-restore.js';

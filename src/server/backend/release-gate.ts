@@ -128,8 +128,8 @@ export class ReleaseGate {
   };
 
   /**
-   * Whether every other node has last started with 0.12.0 or later, and so has registered its release, also those that are offline. False while a
-   * Raft member has not registered, or this node is cut off from the metadata. True for a single server.
+   * Whether every other node, online or not, has registered its release, as 0.12.0 and later ones do. False while a Raft
+   * member has not registered, or this node is cut off from the metadata. True for a single server.
    */
   async areAllUpgraded(): Promise<boolean> {
     const { config, nodeView, members } = this.deps;

@@ -45,7 +45,7 @@ export const withoutNames = {
   members: undefined,
   retention: undefined,
   scrub: undefined,
-  // Nodes of older releases ask for a path whenever they open a blob, and never use it.
+  // A node never opens the files of another, so a blob need not keep its path for it.
   keepPath: async () => undefined,
   delta: undefined,
   namedFiles: undefined,

@@ -44,7 +44,7 @@ export function createLogger(level: LogLevel, fd = 2, clock: Pick<Clock, 'after'
   return logger;
 }
 
-/** A listener as the log describes it. `face` is the released name of the field for its protocol. */
+/** A listener as the log describes it. The field `face` has its protocol. */
 export function listenerLogFields(protocol: string, url: string) {
   return { face: protocol, url };
 }

@@ -70,12 +70,12 @@ export function settingCapabilities(config: ServerConfig): string[] {
 
 type Node = Pick<ClusterNode, 'capabilities'>;
 
-/** Undefined if the setting does not apply to the node, or its release is older than 0.9.0. */
+/** Undefined if the setting does not apply to the node, or its row does not list it. */
 export function settingOf({ capabilities }: Node, { flag }: SharedSetting): string | undefined {
   return capabilities.find((name) => name.startsWith(`${flag}=`))?.slice(flag.length + 1);
 }
 
-/** Whether a server on a bucket is a cache. Undefined for an older release. */
+/** Whether a server on a bucket is a cache. Undefined if its row does not say. */
 export function hasSizeLimit(node: Node): boolean | undefined {
   const size = settingOf(node, sizeLimitSetting);
   return size === undefined ? undefined : size !== none;

@@ -3,7 +3,7 @@
 
 import type { BrokenLink, Condition } from '../../base/monitoring/health.js';
 
-/** By node: the links from it that have failed. A node of release 0.9.0 or earlier has no entry. */
+/** By node: the links from it that have failed. A node that has not responded has no entry. */
 export type LinkReports = ReadonlyMap<string, readonly BrokenLink[]>;
 
 export interface LinkBetween extends BrokenLink {

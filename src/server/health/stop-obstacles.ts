@@ -50,7 +50,7 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
   if (map === undefined || map.withPreexistingBlobs.includes(nodeId)) {
     return [...obstacles, `${nodeId} may have blobs that no other node has`];
   }
-  // Up to release 0.8.0, such nodes acknowledge each other's writes, so one that is not stale may still lack blobs.
+  // A node that is not stale may still lack blobs: see `replicasOfSharedAddress`.
   for (const [url, nodeIds] of sharedAddresses(nodes.filter(({ isOnline }) => isOnline))) {
     obstacles.push(`${names(nodeIds)} have the same address ${url}, so their replicas may be missing`);
   }

@@ -1,5 +1,5 @@
-// Where a data directory keeps what it knows about its metadata. Each record is a file at the top, where earlier releases look
-// for it, and a hidden copy in `log/`. A shell pattern such as `meta*` moves the first together with the metadata, and the copy
+// Where a data directory keeps what it knows about its metadata. Each record is a file at the top,
+// and a hidden copy in `log/`. A shell pattern such as `meta*` moves the first together with the metadata, and the copy
 // then still shows what is missing. A reader believes whichever file claims more.
 
 import { join } from 'node:path';

@@ -26,7 +26,7 @@ function follower() {
 
 it('takes only the outcome that its leader sends to this process', async () => {
   const { proposals, sent, outcome, timers } = follower();
-  proposals.opened(other, true);
+  proposals.opened(other);
   proposals.receive(other, { type: 'result', id: sent[0]!.id, bytes: Uint8Array.of(1) });
   proposals.receive(leader, { type: 'result', id: follower().sent[0]!.id, bytes: Uint8Array.of(2) });
   proposals.receive(leader, { type: 'result', id: sent[0]!.id, bytes: Uint8Array.of(3) });

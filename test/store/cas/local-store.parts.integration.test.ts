@@ -1,12 +1,12 @@
 // The log records which blobs are collectable, so everything derived from it agrees.
 
 import { existsSync } from 'node:fs';
-import { readdir, readFile, writeFile, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { checkedLines } from '../../../src/lib/log/small-file.js';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import { checkedLines } from '../../../src/lib/log/small-file.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { seededRandom } from '../../support/simulation/random.js';
 import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';

@@ -12,7 +12,7 @@ export const treeListingCountMax = 10_000;
 
 export interface TreeListing {
   readonly entries: readonly ListedEntry[];
-  /** Whether the listing was truncated. The name is a released JSON field. */
+  /** Whether the listing was truncated. */
   readonly goesOn: boolean;
 }
 

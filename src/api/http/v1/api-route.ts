@@ -125,7 +125,7 @@ export function dataTag(data: unknown): string {
   return bodyTag(jsonBody(envelopeOf(data)));
 }
 
-/** Leaves out the final newline, so that servers of all releases agree. */
+/** The tag covers the JSON text without its final newline. */
 function bodyTag(body: Uint8Array): string {
   return blobTag(digestBlob(body.subarray(0, -1)).hash);
 }

@@ -179,10 +179,7 @@ async function setPassword(
   const isOwnByToken = name === caller.name && caller.session !== undefined;
   if (isOwnByToken || !caller.operations.has('admin')) {
     if (oldPassword === '') {
-      throw new CairnError(
-        'unauthenticated',
-        'the old password is required to set a new one (the 0.2.0 CLI sends it with --user)',
-      );
+      throw new CairnError('unauthenticated', 'the old password is required to set a new one');
     }
     await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);
   }

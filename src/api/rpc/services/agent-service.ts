@@ -4,7 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
+import { type BlobHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
@@ -234,8 +234,4 @@ async function takeBlob(
 function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {
   refuseTooMany(hashes.length, protocolLimits.batchItemsCountMax, 'hashes');
   return hashes.map(toHash);
-}
-
-function hashesOf(digests: readonly Digest[]): BlobHash[] {
-  return digests.map(({ hash }) => hash);
 }

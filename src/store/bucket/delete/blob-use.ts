@@ -49,7 +49,7 @@ export const noUse: BlobUse = {
 export const leaseHandOverFolder = 'promises/';
 export const leaseHandOverName = (session: string): string => leaseHandOverFolder + session;
 
-/** Takes the place of a hand-over: see `EndedSession.onResumed`. To 0.2.0 it is a damaged hand-over. */
+/** Takes the place of a hand-over: see `EndedSession.onResumed`. */
 const resumedMarker: Uint8Array = Buffer.from('resumed\n');
 
 interface HandOverDeps {

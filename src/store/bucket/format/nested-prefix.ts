@@ -26,7 +26,7 @@ export async function refuseNestedPrefix(
     if (!exclusiveFolders.has(folder)) continue;
     const outerUrl = [bucket, ...folders.slice(0, depth)].join('/');
     if (!(await hasStore(outerUrl + query))) continue;
-    // What an earlier release has stored there must still open.
+    // A store that already exists there must still open.
     if (await hasStore(url)) return;
     throw new CairnError(
       'failed_precondition',

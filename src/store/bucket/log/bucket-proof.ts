@@ -1,7 +1,7 @@
 // Proves that this server has the same bucket as the others on its metadata. A copy of a bucket has the same store id and the
 // same objects, so only a new object proves anything. The proof needs no connection between the servers.
 //   - Challenge: a starting server stores an object, and lists it in the metadata as dead. A running server deletes it, and
-//     then its row. If the object outlives the row, the buckets differ. Earlier releases do this as part of their maintenance.
+//     then its row. If the object outlives the row, the buckets differ.
 //   - Marker: if no server responds, the starting one stores a marker object, and names it in the metadata. Every change is
 //     conditional on that row, so a server that was only paused must find the marker in its own bucket before it continues.
 

@@ -6,7 +6,6 @@ import type { NamedBlob, WriteResult } from '../../../base/store/blob-store.js';
 
 const deferred = new CairnError('conflict', 'this blob has moved or is being deleted: send it separately');
 
-/** Nodes of release 0.1.0 defer the whole batch. */
 export function isDeferred(result: WriteResult | CairnError): boolean {
   return result instanceof CairnError && result.code === deferred.code;
 }

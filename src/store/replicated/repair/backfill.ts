@@ -117,7 +117,6 @@ function tooFewSources(partition: number): CairnError {
 interface Backfill {
   readonly sources: readonly string[];
   readonly recording: Recording;
-  /** Whether this node may have missed writes or deletes in the partition. */
   readonly isJoining: boolean;
 }
 
