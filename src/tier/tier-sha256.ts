@@ -103,8 +103,7 @@ export class TierSha256 implements NamedBlobs {
     // A blob that could not be leased may still exist.
     await keyRecords.learn(isRead ? records : records.filter(({ value }) => value !== undefined));
     const blobs = records.map(({ value }) => (value && isAlias(value) ? decodeTarget(value) : undefined));
-    if (options.verifies)
-      return this.#statTargets(blobs, options);
+    if (options.verifies) return this.#statTargets(blobs, options);
     return blobs.map(
       (blob, index) => blob && { size: blob.size, ...(unleased.includes(index) && { isUnleased: true }) },
     );

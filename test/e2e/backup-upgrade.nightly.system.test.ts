@@ -1,6 +1,6 @@
-// Backup repositories that an earlier release has written, or continues to write.
+// Backup repositories that the last release has written, or continues to write.
 
-import { readdir, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
@@ -16,7 +16,6 @@ type Run = (...args: string[]) => Promise<string>;
 
 interface Setup {
   readonly directory: string;
-  readonly url: string;
   /** Both expect success, and return the output. */
   readonly old: Run;
   readonly current: Run;
@@ -25,7 +24,7 @@ interface Setup {
   setDay(day: string): Promise<void>;
 }
 
-/** A server of the earlier release, with a compressed and a chunked blob. */
+/** A server of the last release, with a compressed and a chunked blob. */
 function withServer(program: string, env: Record<string, string>, body: (setup: Setup) => Promise<void>) {
   return withDirectory(async (directory) => {
     const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '0'], { program });
@@ -54,7 +53,7 @@ function withServer(program: string, env: Record<string, string>, body: (setup: 
         await old('put', join(directory, 'blob'));
       }
       expect(await old('gc')).toContain('saved');
-      await body({ directory, url: server.url, old, current, dayIn, setDay });
+      await body({ directory, old, current, dayIn, setDay });
     } finally {
       await server.stop();
     }
@@ -63,83 +62,63 @@ function withServer(program: string, env: Record<string, string>, body: (setup: 
 
 const numbersIn = async (run: Run, repository: string) => (await run('backup', repository, '--list')).match(/^\d+/gm);
 
-for (const wanted of ['0.8.0', '0.9.0'] as const) {
-  describeWith(`a repository of ${wanted}`, 'the git history', findRelease(wanted), (release) => {
-    it('restores as it is, and survives lost metadata after its next backup, whatever that release does later', async () =>
-      withServer(await compileRelease(release), {}, async ({ directory, old, current, dayIn, setDay }) => {
-        const repository = join(directory, 'repository');
-        const loseMetadata = () => writeFile(join(repository, 'meta/CURRENT'), '');
-        await setDay('one');
-        await old('backup', repository);
-        expect(await dayIn(current, repository, 1)).toBe('one');
-        expect(await readdir(repository)).not.toContain('snapshots');
-        await setDay('two');
-        await current('backup', repository);
-        await loseMetadata();
-        expect(await dayIn(current, repository, 1)).toBe('one');
-        expect(await dayIn(old, repository, 2)).toBe('two');
+describeWith('a repository of the last release', 'the git history', findRelease('0.11.0'), (release) => {
+  it('restores as it is, and survives lost metadata after its next backup, whatever that release does later', async () =>
+    withServer(await compileRelease(release), {}, async ({ directory, old, current, dayIn, setDay }) => {
+      const repository = join(directory, 'repository');
+      const list = join(repository, 'snapshots');
+      const loseMetadata = () => writeFile(join(repository, 'meta/CURRENT'), '');
+      await setDay('one');
+      await old('backup', repository);
+      // Releases before 0.10.0 wrote no list.
+      await rm(list);
+      expect(await dayIn(current, repository, 1)).toBe('one');
+      expect(await readdir(repository)).not.toContain('snapshots');
+      await setDay('two');
+      await current('backup', repository);
+      await loseMetadata();
+      expect(await dayIn(current, repository, 1)).toBe('one');
+      expect(await dayIn(old, repository, 2)).toBe('two');
 
-        await setDay('three');
-        await old('backup', repository, '--keep-last', '2');
-        expect(await numbersIn(current, repository)).toEqual(['3', '2']);
+      await setDay('three');
+      await old('backup', repository, '--keep-last', '2');
+      expect(await numbersIn(current, repository)).toEqual(['3', '2']);
 
-        // The list is outdated when the metadata is lost.
-        for (const day of ['four', 'five']) {
-          await setDay(day);
-          await old('backup', repository, '--keep-last', '3');
+      // The list is outdated when the metadata is lost.
+      const outdated = await readFile(list);
+      for (const day of ['four', 'five']) {
+        await setDay(day);
+        await old('backup', repository, '--keep-last', '3');
+      }
+      await writeFile(list, outdated);
+      await loseMetadata();
+      expect(await numbersIn(current, repository)).toEqual(['5', '4', '3']);
+      expect(await dayIn(current, repository, 4)).toBe('four');
+      await current('backup', repository, '--keep-last', '2');
+      expect(await dayIn(current, repository, 5)).toBe('five');
+      await old('backup', repository, '--check');
+      await current('backup', repository, '--check', '--whole');
+    }));
+
+  describeWith('in a bucket', 'SeaweedFS', weedProgram, (weed) => {
+    it('is written by both releases in turn', async () => {
+      const bucket = await startSeaweed(weed);
+      await withServer(await compileRelease(release), bucket.variables, async ({ old, current, dayIn, setDay }) => {
+        const repository = 's3://cairn/backups';
+        for (const [at, [writer, reader]] of (
+          [
+            [old, current],
+            [current, old],
+            [old, current],
+          ] as const
+        ).entries()) {
+          await setDay(`day ${at}`);
+          await writer('backup', repository, '--keep-last', '2');
+          expect(await dayIn(reader, repository, at + 1)).toBe(`day ${at}`);
         }
-        await loseMetadata();
-        expect(await numbersIn(current, repository)).toEqual(['5', '4', '3']);
-        expect(await dayIn(current, repository, 4)).toBe('four');
-        await current('backup', repository, '--keep-last', '2');
-        expect(await dayIn(current, repository, 5)).toBe('five');
-        await old('backup', repository, '--check');
-        await current('backup', repository, '--check', '--whole');
-      }));
-
-    describeWith('in a bucket', 'SeaweedFS', weedProgram, (weed) => {
-      it('is written by both releases in turn', async () => {
-        const bucket = await startSeaweed(weed);
-        await withServer(await compileRelease(release), bucket.variables, async ({ old, current, dayIn, setDay }) => {
-          const repository = 's3://cairn/backups';
-          for (const [at, [writer, reader]] of (
-            [
-              [old, current],
-              [current, old],
-              [old, current],
-            ] as const
-          ).entries()) {
-            await setDay(`day ${at}`);
-            await writer('backup', repository, '--keep-last', '2');
-            expect(await dayIn(reader, repository, at + 1)).toBe(`day ${at}`);
-          }
-          expect(await numbersIn(current, repository)).toEqual(['3', '2']);
-          await current('backup', repository, '--check');
-        }).finally(() => bucket.stop());
-      });
+        expect(await numbersIn(current, repository)).toEqual(['3', '2']);
+        await current('backup', repository, '--check');
+      }).finally(() => bucket.stop());
     });
   });
-}
-
-describeWith(
-  'a repository that a drill has taken over with 0.9.0',
-  'the git history',
-  findRelease('0.9.0'),
-  (release) => {
-    it('can be taken back', async () =>
-      withServer(await compileRelease(release), {}, async ({ directory, url, old, current }) => {
-        const repository = join(directory, 'repository');
-        await old('backup', repository);
-        const drill = await startCairnServer(['--data', join(directory, 'drill'), '--workers', '0']);
-        try {
-          await old('restore', repository, '--with-accounts', '--server', drill.url);
-          await old('backup', repository, '--server', drill.url);
-        } finally {
-          await drill.stop();
-        }
-        expect((await runCairn(['backup', repository], { server: url })).stderr).toContain('--take-back');
-        await current('backup', repository, '--take-back');
-        await old('backup', repository);
-      }));
-  },
-);
+});

@@ -15,7 +15,6 @@ import { type EtcdCluster, etcdProgram, startEtcd } from '../support/metadata/et
 import { expectRelayed } from '../support/network/expect-relayed.js';
 import { freePorts } from '../support/network/free-ports.js';
 import { bundledCairn, runCairn } from '../support/processes/cairn-process.js';
-import { compileRelease, findRelease } from '../support/releases/released-program.js';
 import { describeWith } from '../support/runner/shared.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { withDirectory } from '../support/stores/local-store.js';
@@ -23,7 +22,7 @@ import { withDirectory } from '../support/stores/local-store.js';
 const first = textBytes(seededRandom(1), 4_000_000);
 const second = withInsertion(first);
 const small = textBytes(seededRandom(2), 20_000);
-const noise = Buffer.from(seededRandom(3).bytes(20_000));
+const _noise = Buffer.from(seededRandom(3).bytes(20_000));
 const slowly = { interval: 500 };
 
 const nameOf = (bytes: Uint8Array) => formatHash(digestBlob(bytes).hash);
@@ -147,30 +146,4 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
       await ok(two, 'rm', nameOf(first), nameOf(second));
       await expect.poll(async () => (await gc(two)).storedBytes, slowly).toBeLessThan(small.length);
     }));
-
-  describeWith('with release 0.2.0', 'the whole git history', findRelease('0.2.0'), (release) => {
-    it('convert nothing while it runs, and then keep it out', () =>
-      deploy('mixed', async (start, objects) => {
-        const program = await compileRelease(release);
-        const current = await start('current');
-        await put(current, noise);
-        expect(await gc(current)).toMatchObject({ savedBytes: 0, obstacles: [] });
-
-        const old = await start('old', program);
-        await put(old, first, small);
-        expect(await gc(current)).toMatchObject({ savedBytes: 0, obstacles: [expect.stringContaining('old')] });
-        await expectWhole(old, noise, first, small);
-        await old.kill();
-        await start('old');
-        await expect.poll(async () => (await gc(current)).obstacles, slowly).toEqual([]);
-        expect((await gc(current)).storedBytes).toBeLessThan(0.7 * first.length);
-
-        await expect(start('late', program)).rejects.toThrow('written by a newer Cairn');
-        // As if the release had read this object just before the first conversion.
-        const marker = Buffer.from((await objects.get('CAIRN'))!).toString();
-        await objects.put('CAIRN', [Buffer.from(marker.replace('format 2', 'format 1'))]);
-        await expect(start('late', program)).rejects.toThrow('written by a newer Cairn');
-        await expectWhole(await start('new'), noise, first, small);
-      }));
-  });
 });

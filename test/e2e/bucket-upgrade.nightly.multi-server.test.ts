@@ -13,7 +13,7 @@ import { compileRelease, findRelease } from '../support/releases/released-progra
 import { describeWith } from '../support/runner/shared.js';
 import { withDirectory } from '../support/stores/local-store.js';
 
-const needed = etcdProgram && weedProgram ? findRelease('0.9.0') : undefined;
+const needed = etcdProgram && weedProgram ? findRelease('0.11.0') : undefined;
 
 describeWith('servers of the last release on a bucket', 'weed, etcd and the whole git history', needed, (release) => {
   it('refuse a new server with a copy of the bucket, and lose nothing in a rolling upgrade', () =>

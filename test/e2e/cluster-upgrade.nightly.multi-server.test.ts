@@ -1,17 +1,15 @@
-// Rolling upgrades from released versions to this one, while clients store and delete.
+// Rolling upgrades from the last release to this one, while clients store and delete.
 
-import { join } from 'node:path';
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
-import { placementKey } from '../../src/store/replicated/placement/placement.js';
 import { password } from '../support/access/accounts.js';
 import { findUncached } from '../support/build-caches/bazel-calls.js';
-import { ClusterLoad, type Ledger, newLedger, sha256Of } from '../support/cluster/cluster-load.js';
-import { findMissing, findWrongReplicas } from '../support/cluster/cluster-replicas.js';
+import { ClusterLoad, type Ledger, sha256Of } from '../support/cluster/cluster-load.js';
+import { findMissing } from '../support/cluster/cluster-replicas.js';
 import { withPeerClient } from '../support/cluster/peer-client.js';
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import { runCairn } from '../support/processes/cairn-process.js';
@@ -33,51 +31,6 @@ async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
   client.close();
 }
 
-describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0.1.0'), (release) => {
-  it('loses nothing in a rolling upgrade', { timeout: 1_200_000 }, async () => {
-    await withDirectory(async (directory) => {
-      const program = await compileRelease(release);
-      const group = await RaftProcesses.start(directory, 3, { program, settle: false });
-      // That release does not replicate blobs, so each client uses a single server.
-      const [server, ...others] = group.urls as [string, ...string[]];
-      const load = new ClusterLoad({ urls: [server], directory, seed: 1, isUp: () => true });
-      const ledgers = new Map([[server, load.ledger], ...others.map((url) => [url, newLedger()] as const)]);
-      try {
-        for (const url of others) await storeBlobs(url, ledgers.get(url)!);
-        group.program = undefined;
-        for (const name of group.names) {
-          await group.kill(name);
-          await group.start(name);
-          await storeBlobs(group.urlOf(name)!, ledgers.get(group.urlOf(name)!)!);
-        }
-        expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
-        await load.end();
-        for (const [url, ledger] of ledgers) expect(await findMissing(url, ledger, directory)).toEqual([]);
-        // Once replication has begun, the old release may not join: it would delete blobs that other nodes reference.
-        await expect.poll(async () => (await runCairn(['meta', 'get', placementKey], { server })).code).toBe(0);
-        group.program = program;
-        // The old release prints this message itself.
-        await expect(group.join('late')).rejects.toThrow('it needs a newer release');
-        group.program = undefined;
-        await group.settled();
-        for (const ledger of ledgers.values()) {
-          for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
-        }
-        await group.stop();
-        const disks = group.names.map((name) => join(directory, name));
-        for (const ledger of ledgers.values()) expect(await findWrongReplicas(disks, ledger)).toEqual([]);
-      } catch (error) {
-        const logs = group.names.map((name) => `${name}:\n${group.log(name)}`);
-        process.stderr.write(`${[...load.ledger.troubles, ...logs].join('\n')}\n`);
-        throw error;
-      } finally {
-        await load.end();
-        await group.stop();
-      }
-    });
-  });
-});
-
 describeWith('a group of the last release', 'the whole git history', findRelease('0.11.0'), (release) => {
   it('loses nothing, and fails no request, in a rolling upgrade', () =>
     withDirectory(async (directory) => {
@@ -92,6 +45,11 @@ describeWith('a group of the last release', 'the whole git history', findRelease
           logs.push(`${name} before its upgrade:\n${await group.kill(name, 'SIGTERM')}`);
           await group.start(name);
           await group.settled();
+          // Neither release suspends GC or conversions beside the other.
+          for (const server of urls) {
+            const { code, stdout, stderr } = await runCairn(['gc', '--json'], { server });
+            expect([code, stdout + stderr]).toEqual([0, expect.not.stringMatching(/upgrade|runs Cairn/)]);
+          }
         }
         await load.end();
         for (const url of urls) expect(await findMissing(url, load.ledger, directory)).toEqual([]);
@@ -128,49 +86,6 @@ describeWith('a group of the last release', 'the whole git history', findRelease
     }));
 });
 
-describeWith('a rule with --keep-within', 'the whole git history', findRelease('0.7.0'), (release) => {
-  it('lets a server of 0.7.0 neither remove versions nor refuse writes', () =>
-    withDirectory(async (directory) => {
-      const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
-      try {
-        const [upgraded, old] = group.names as [string, string];
-        group.program = undefined;
-        await group.kill(upgraded, 'SIGTERM');
-        await group.start(upgraded);
-        await group.settled();
-        const at = (name: string, line: string) => runCairn(line.split(' '), { server: group.urlOf(name)! });
-        const versionsOf = async (name: string) =>
-          (await at(old, `file versions ${name}`)).stdout.match(/^\d+/gm)!.join();
-        const rule = '--keep-last 1 --keep-within 1h';
-        await at(upgraded, 'namespace set a --keep-last 1 --yes');
-        await at(upgraded, `namespace set a/timed ${rule} --yes`);
-        await expect.poll(async () => (await at(old, 'namespace ls')).stdout).toContain('a/timed');
-        for (const name of ['a/timed/x', 'a/x']) {
-          for (const body of '123') await fetch(`${group.urlOf(old)}/files/${name}`, { method: 'PUT', body });
-        }
-        for (const line of [
-          'namespace set a/timed --yes',
-          'file prune a/timed/x',
-          'trees prune a/t',
-          'block prune 1',
-        ]) {
-          expect((await at(old, `${line} ${rule}`)).stderr).toContain('too old');
-        }
-        const client = connect(group.urlOf(old)!);
-        const setting = (await client.access()).setNamespace({
-          namespace: 'a/timed',
-          keep: { last: 1, withinSeconds: 9 },
-        });
-        await expect(setting.finally(() => client.close())).rejects.toMatchObject({ code: 'unimplemented' });
-        await expect.poll(() => versionsOf('a/x')).toBe('3');
-        expect(await versionsOf('a/timed/x')).toBe('3,2,1');
-        expect((await at(upgraded, 'namespace ls')).stdout).toContain('within 1h');
-      } finally {
-        await group.stop();
-      }
-    }));
-});
-
 async function withAccounts<T>(
   url: string,
   as: ConnectOptions,
@@ -184,9 +99,9 @@ async function withAccounts<T>(
   }
 }
 
-it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { timeout: 600_000 }, () =>
+it('upgrades a group that has accounts, and keeps its peer ports closed', { timeout: 600_000 }, () =>
   withDirectory(async (directory) => {
-    const program = await compileRelease('0.2.0');
+    const program = await compileRelease('0.11.0');
     const group = await RaftProcesses.start(directory, 3, { program, flags: ['--workers', '0'] });
     const [first, second, last] = group.names as [string, string, string];
     const root = { user: 'root', password };

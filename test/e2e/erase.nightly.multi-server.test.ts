@@ -4,12 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { eraseFlags, expectAllKindsErased } from '../collect/erase-kinds.js';
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
-import { compileRelease, findRelease } from '../support/releases/released-program.js';
-import { describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { testDirectory } from '../support/servers/tiers.js';
 
@@ -98,54 +95,4 @@ it.each([
   const group = await RaftProcesses.start(directory, 3, { flags: [...eraseFlags, ...flags] });
   onTestFinished(() => group.stop());
   await expectAllKindsErased(group.urls, directory, await group.s3UrlOf(group.names[1]!));
-});
-
-describeWith('beside release 0.10.0', 'the git history', findRelease('0.10.0'), (release) => {
-  it('succeeds and names the old nodes, and asks about the keys that they have removed', async () => {
-    const [program, directory] = [await compileRelease(release), await testDirectory()];
-    const group = await RaftProcesses.start(directory, 3, { program, flags: ['--cache', '1GiB'] });
-    onTestFinished(() => group.stop());
-    const [upgraded, old] = group.names as [string, string];
-    await group.kill(upgraded, 'SIGTERM');
-    group.program = undefined;
-    await group.start(upgraded);
-    await group.settled();
-    const [newUrl, oldUrl] = [group.urlOf(upgraded)!, group.urlOf(old)!];
-    const removeKey = async (url: string) => {
-      const body = randomBytes(100);
-      expect((await fetch(`${url}/cache/ci/key`, { method: 'PUT', body })).ok).toBe(true);
-      await cairn(url, 'cairn cache rm http/ci key');
-      return (await cairn(url, 'cairn hash -', body)).stdout.split(' ')[0]!;
-    };
-    await cairn(newUrl, 'cairn put -', randomBytes(100));
-    expect((await cairn(newUrl, erase)).stderr).toContain(`${old} runs an older release`);
-    for (const [url, choice] of [
-      [newUrl, 'removed'],
-      [oldUrl, 'all'],
-    ] as const) {
-      const digest = await removeKey(url);
-      const args = ['gc', '--erase', '--delete-standalone', choice];
-      expect(await tryToErase(newUrl)).toMatchObject(refusal(`--delete-standalone ${choice}`));
-      expect(await runCairn(args, { server: oldUrl })).toMatchObject(refusal('upgrade it'));
-      expect(await runCairn(['why', '--all', digest], { server: oldUrl })).toMatchObject(refusal('upgrade it'));
-      await cairn(newUrl, `cairn ${args.join(' ')}`);
-      expect((await runCairn(['get', digest], { server: oldUrl })).code).toBe(exitCodes.notFound);
-    }
-  });
-});
-
-describeWith('beside release 0.9.0', 'the git history', findRelease('0.9.0'), (release) => {
-  it('fails through a new node and through an old one, and plain GC works', async () => {
-    const program = await compileRelease(release);
-    const group = await RaftProcesses.start(await testDirectory(), 3, { program });
-    onTestFinished(() => group.stop());
-    const [upgraded, old] = group.names as [string, string];
-    await group.kill(upgraded, 'SIGTERM');
-    group.program = undefined;
-    await group.start(upgraded);
-    await group.settled();
-    expect(await tryToErase(group.urlOf(upgraded)!)).toMatchObject(refusal(`${old}: its release cannot erase`));
-    expect(await tryToErase(group.urlOf(old)!)).toMatchObject(refusal('nothing was erased'));
-    for (const url of group.urls) await cairn(url, 'cairn gc');
-  });
 });

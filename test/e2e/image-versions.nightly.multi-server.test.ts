@@ -93,7 +93,7 @@ describeWith('a cluster', 'the I/O counters of Linux', ioCounters, () => {
   });
 });
 
-describeWith('beside release 0.8.0', 'the whole git history', findRelease('0.8.0'), (release) => {
+describeWith('beside the last release', 'the whole git history', findRelease('0.11.0'), (release) => {
   it('restores its backup into a directory, and into a cluster that is being upgraded', async () => {
     const program = await compileRelease(release);
     const { directory, repository, image } = await backUpImage({ program, ownProcess: true });

@@ -3,7 +3,7 @@
 import { appendFile, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { createCutter } from '../../src/format/chunk/chunking.js';
@@ -16,7 +16,6 @@ import { textBytes, withInsertion } from '../support/content/text-bytes.js';
 import { flipCompressedInLog } from '../support/disk/damage-blobs.js';
 import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
-import { compileRelease, findRelease } from '../support/releases/released-program.js';
 import { describeWith } from '../support/runner/shared.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { withDirectory } from '../support/stores/local-store.js';
@@ -278,70 +277,6 @@ describe('a cluster', () => {
         expect(await bytesIn(join(directory, 'backup'))).toBeLessThan(0.4 * logicalBytes);
         await group.kill(group.names[4]!);
         for (const each of group.urls) await expectWhole(each, [first, second]);
-      } finally {
-        await group.stop();
-      }
-    }));
-});
-
-describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.2.0'), (version) => {
-  let program: string;
-  beforeAll(async () => {
-    program = await compileRelease(version);
-  });
-  const startOld = (data: string) => startCairnServer(['--data', data], { program, ownProcess: true });
-
-  it('keeps the paths that it handed out, and locks it out only with the first conversion', () =>
-    withDirectory(async (data) => {
-      const old = await startOld(data);
-      await put(old.url, first);
-      const path = (await ok(old.url, 'path', nameOf(first))).trim();
-      await old.stop();
-      await withServer(data, [], (url) => put(url, second));
-      const again = await startOld(data);
-      await expectWhole(again.url, [first, second]).finally(() => again.stop());
-      await withServer(data, [], async (url) => {
-        await put(url, small);
-        expect((await gc(url)).keptPathBytes).toBeGreaterThanOrEqual(first.length);
-        expect((await readFile(path)).equals(first)).toBe(true);
-      });
-      await expect(startOld(data)).rejects.toThrow('was written by a newer Cairn');
-    }));
-
-  /** An old server reads, changes and deletes a file that a new one has hashed and renamed. */
-  async function expectRenameOn(old: string, url: string): Promise<void> {
-    const input = first.subarray(0, 600_000);
-    await runCairn(['file', 'put', '-', '--name', 'a/x'], { server: old, input });
-    expect((await runCairn(['file', 'mv', 'a/x', 'b'], { server: old })).stderr).toContain('upgrade');
-    expect(`blake3:${await ok(url, 'file', 'hash', 'a/x')}`).toBe(`${nameOf(input)}  a/x\n`);
-    await ok(url, 'file', 'mv', 'a', 'b');
-    expect(await ok(old, 'file', 'ls')).toMatch(/^\w+\t600000\tb\/x\n$/);
-    expect(await ok(old, 'file', 'restore', 'b/x', '1')).toBe('2\n');
-    expect(await ok(old, 'file', 'get', 'b/x', '--file-version', '1')).toBe(`${input}`);
-    await ok(old, 'file', 'rm', 'b/x', '--yes');
-  }
-
-  it('converts nothing in a cluster until all its servers are upgraded', () =>
-    withDirectory(async (directory) => {
-      const group = await RaftProcesses.start(directory, 3, { program, flags: chunking });
-      const upgrade = async (name: string) => {
-        await group.kill(name, 'SIGTERM');
-        group.program = undefined;
-        await group.start(name);
-      };
-      try {
-        for (const name of group.names.slice(0, 2)) await upgrade(name);
-        const url = group.urlOf(group.names[0]!)!;
-        await put(url, first);
-        const mixed = await gc(url);
-        expect(mixed.obstacles).toEqual([expect.stringContaining(`upgrade ${group.names[2]}`)]);
-        expect(mixed.storedBytes).toBe(mixed.logicalBytes);
-        await expectRenameOn(group.urlOf(group.names[2]!)!, url);
-        await upgrade(group.names[2]!);
-        await expect
-          .poll(async () => (await gc(url, '--forget-paths')).storedBytes)
-          .toBeLessThan(0.6 * 3 * first.length);
-        for (const each of group.urls) await expectWhole(each, [first]);
       } finally {
         await group.stop();
       }

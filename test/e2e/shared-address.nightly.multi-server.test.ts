@@ -1,6 +1,5 @@
 // Clusters whose nodes advertise an address that leads to another node, as that of a load balancer does.
 
-import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -11,10 +10,8 @@ import { findMissing, findWrongReplicas } from '../support/cluster/cluster-repli
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import { startCuttingProxy } from '../support/network/cutting-proxy.js';
 import { runCairn } from '../support/processes/cairn-process.js';
-import { compileRelease, findRelease } from '../support/releases/released-program.js';
-import { describeWith } from '../support/runner/shared.js';
 import { seededRandom } from '../support/simulation/random.js';
-import { withDirectory } from '../support/stores/local-store.js';
+import { openStoreIn, withDirectory } from '../support/stores/local-store.js';
 
 const random = seededRandom(1);
 const slowly = { timeout: 180_000, interval: 500 };
@@ -91,45 +88,35 @@ it('refuses writes and stops, and names the nodes, if two have the address of th
     }
   }));
 
-describeWith('a cluster of release 0.8.0', 'the whole git history', findRelease('0.8.0'), (release) => {
-  it.each([
-    { name: 'all nodes', count: 3, replicas: 1 },
-    { name: 'one node', count: 1, replicas: 2 },
-  ])('regains its replicas if $name had the address of a load balancer', ({ count, replicas }) =>
-    withDirectory(async (directory) => {
-      const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
-      try {
-        const first = await coordinatorOf(group);
-        const server = group.urlOf(first)!;
-        const balancer = await balancerTo(server);
-        const deleted = await storeAndDelete(server);
-        const wrong = [...group.names.filter((name) => name !== first), first].slice(0, count);
-        for (const name of wrong) await restart(group, name, ['--advertise', balancer]);
-        await group.settled();
-        const ledger = await storeBlobs(server, deleted);
-        const disks = group.names.map((name) => join(directory, name));
-        const copies = await Promise.all(group.names.map((name) => copyOfDisk(directory, name)));
-        expect(await findWrongReplicas(copies, ledger)).toEqual(
-          [...ledger.blobs.keys()].map((name) => `${replicas} replicas of the blob ${name}`),
-        );
-
-        group.program = undefined;
-        for (const name of wrong) await restart(group, name, ['--client-advertise', balancer]);
-        await group.settled();
-        await expect.poll(() => conditionsAt(server), slowly).toEqual([]);
-        for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
-        await group.stop();
-        expect(await findWrongReplicas(disks, ledger)).toEqual([]);
-      } finally {
-        await group.stop();
+it('regains the replicas that nodes with a shared address have acknowledged for each other, as up to 0.8.0', () =>
+  withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3);
+    try {
+      const first = await coordinatorOf(group);
+      const server = group.urlOf(first)!;
+      const balancer = await balancerTo(server);
+      const ledger = await storeBlobs(server, await storeAndDelete(server));
+      await group.settled();
+      const wrong = group.names.filter((name) => name !== first);
+      for (const name of wrong) await restart(group, name, ['--advertise', balancer]);
+      await group.stop();
+      for (const name of wrong) {
+        const store = await openStoreIn(join(directory, name));
+        await store.delete([...ledger.blobs.values()].map(({ digest }) => digest.hash));
+        await store.close();
       }
-    }),
-  );
-});
+      const disks = group.names.map((name) => join(directory, name));
+      expect(await findWrongReplicas(disks, ledger)).toEqual(
+        [...ledger.blobs.keys()].map((name) => `1 replicas of the blob ${name}`),
+      );
 
-/** A store opens in only one process at a time. */
-async function copyOfDisk(directory: string, name: string): Promise<string> {
-  const copy = join(directory, `${name}-copy`);
-  await cp(join(directory, name), copy, { recursive: true, filter: (path) => !/\/(LOCK|raft)$/.test(path) });
-  return copy;
-}
+      await Promise.all(group.names.map((name) => group.start(name, ['--client-advertise', balancer])));
+      await group.settled();
+      await expect.poll(() => conditionsAt(server), slowly).toEqual([]);
+      for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
+      await group.stop();
+      expect(await findWrongReplicas(disks, ledger)).toEqual([]);
+    } finally {
+      await group.stop();
+    }
+  }));

@@ -5,7 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { installed, npmTools, run } from '../clients/toolchains.js';
-import { basic, password } from '../support/access/accounts.js';
+import { password } from '../support/access/accounts.js';
 import { startIssuer } from '../support/access/oidc-provider.js';
 import { TeamCaller } from '../support/access/teams.js';
 import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
@@ -13,7 +13,6 @@ import { BazelWorkspace, bazelProgram, grpcCache, remoteHits } from '../support/
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import { cairnScript, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 import { formHeaders, formOf } from '../support/protocols/multipart.js';
-import { compileRelease, findRelease } from '../support/releases/released-program.js';
 import { describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { testDirectory } from '../support/servers/tiers.js';
@@ -196,31 +195,5 @@ describeWith('on a bucket', 'weed', weedProgram, (weed) => {
     const server = await startCairnServer(flags, { ownProcess: true, env: bucket.variables });
     onTestFinished(async () => void (await server.stop()));
     await share([server.url]);
-  });
-});
-
-describeWith('release 0.2.0', 'the git history', findRelease('0.2.0'), (release) => {
-  it('takes no scoped token or account for an unscoped one, and creates none', async () => {
-    const directory = await testDirectory();
-    const program = await compileRelease(release);
-    const data = ['--data', join(directory, 'data')];
-    const offline = async (...args: string[]) =>
-      (await runCairn([...args, ...data], { input: `${password}\n` })).stdout.trim();
-    await offline('user', 'add', 'root', '--role', 'admin');
-    await offline('user', 'add', 'ann', '--namespace', 'web');
-    const tokens = [['root'], ['root', '--namespace', 'web'], ['ann']].map(
-      (flags) => () => offline('token', 'create', '--account', ...flags),
-    );
-    const headers = [basic('ann')];
-    for (const create of tokens) headers.push(`Bearer ${await create()}`);
-    const old = await startCairnServer(data, { ownProcess: true, program });
-    onTestFinished(async () => void (await old.stop()));
-    const statusWith = async (authorization: string) =>
-      (await fetch(`${old.url}/api/v1/files`, { headers: { authorization } })).status;
-    expect(await Promise.all(headers.map(statusWith))).toEqual([403, 200, 401, 401]);
-    const env = { CAIRN_TOKEN: headers[1]!.slice('Bearer '.length) };
-    expect(await runCairn(['token', 'create', '--namespace', 'web'], { server: old.url, env })).toMatchObject({
-      stdout: '',
-    });
   });
 });

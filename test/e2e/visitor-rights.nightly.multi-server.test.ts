@@ -1,4 +1,4 @@
-// Upload links, stable links and short tokens in a cluster, in which one node still runs 0.5.0.
+// Upload links, stable links and short tokens in a cluster, in which one node still runs the last release.
 
 import { expect, it, onTestFinished } from 'vitest';
 import { mib } from '../../src/base/units.js';
@@ -12,7 +12,7 @@ import { describeWith } from '../support/runner/shared.js';
 import { testDirectory } from '../support/servers/tiers.js';
 import { seededRandom } from '../support/simulation/random.js';
 
-describeWith('a cluster in a rolling upgrade', 'the git history', findRelease('0.5.0'), (release) => {
+describeWith('a cluster in a rolling upgrade', 'the git history', findRelease('0.11.0'), (release) => {
   it('honors old and new links and tokens, grants no more than they name, and ends them with their parent', async () => {
     const group = await RaftProcesses.start(await testDirectory(), 3, {
       program: await compileRelease(release),
@@ -63,15 +63,10 @@ describeWith('a cluster in a rolling upgrade', 'the git history', findRelease('0
         expect(await Promise.all(outcomes)).toEqual([file, 403, 403]);
       }
     }
-    expect((await at(old).http(`GET ${links[1]}`)).headers['content-disposition']).toMatch(/^attachment/);
 
     const target = { uploadFile: 'users/a/photo', bytesMax: 2 * mib };
-    for (const each of [target, stable]) await expect(sign(old, each)).rejects.toMatchObject({ reason: 'old_server' });
     await (await root.files()).checkQuota(file, 1);
     const upload = await sign(first, target);
-    for (const path of [upload, upload.replace('/upload', '')]) {
-      expect([await at(old).status(`PUT ${path}`, 'x'), await at(old).get(path)]).toEqual([403, 403]);
-    }
     expect(await at(old, upload.split('/').at(-1)).get(`/files/${file}`)).toBe(401);
     const content = Buffer.from(seededRandom(1).bytes(2 * mib));
     expect(await at(second).status(`POST ${upload}/session`, { file_size: 2 * mib + 1 })).toBe(413);

@@ -82,15 +82,13 @@ export async function bucket(
   const setup: Bucket = {
     servers,
     engine,
-    isUnknownToRelease: engine === 'postgres',
     hasAccounts: engine === 'postgres',
     startDatabase,
     refusesWrites: false,
     objects: await seaweed.open(folder),
     database: await startDatabase(join(directory, 'database')),
-    flagsOf: ({ name, program }) => [
-      // Release 0.2.0 has no workers on a bucket.
-      ...(name === 'n2' && engine === 'etcd' && program === undefined ? ['--workers', '1'] : []),
+    flagsOf: ({ name }) => [
+      ...(name === 'n2' && engine === 'etcd' ? ['--workers', '1'] : []),
       ...['--store', `s3://cairn/${folder}`, '--meta', engine, `--${engine}`, setup.database.url],
     ],
     async close() {

@@ -6,7 +6,7 @@ export interface Endpoint {
   readonly url: string;
   /** An admin's token. Undefined if the server has no accounts. */
   readonly token: string | undefined;
-  /** The command of an earlier release, while the server runs that. */
+  /** The command of the last release, while the server runs that. */
   readonly program?: string | undefined;
 }
 

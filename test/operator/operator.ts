@@ -19,8 +19,6 @@ import { ServerProcess } from './server-process.js';
 
 /** What differs between one node, a Raft cluster and a bucket. */
 export interface Setup {
-  /** Release 0.2.0 cannot run this deployment, so no round starts on it. */
-  readonly isUnknownToRelease?: boolean;
   /** The round creates an account before its first action. */
   readonly hasAccounts?: boolean;
   readonly servers: readonly ServerProcess[];
@@ -64,11 +62,6 @@ export class Operator<S extends Setup = Setup> {
     return this.setup.servers.filter(({ isServing }) => isServing);
   }
 
-  /** Some server still runs an earlier release, which has no health report and fewer ways to delete. */
-  get isMixed(): boolean {
-    return this.setup.servers.some(({ program }) => program !== undefined);
-  }
-
   logStep(step: string): void {
     this.journal.push(`${new Date().toISOString().slice(11, 23)} ${step}`);
   }
@@ -86,8 +79,8 @@ export class Operator<S extends Setup = Setup> {
   }
 
   allFlagsOf(server: ServerProcess): string[] {
-    // With these, the servers keep converting blobs in the background during every action. Release 0.2.0 cannot.
-    const saving = ['--chunking', 'fastcdc:128KiB', ...(server.program === undefined ? ['--cold-after', '1s'] : [])];
+    // With these, the servers keep converting blobs in the background during every action.
+    const saving = ['--chunking', 'fastcdc:128KiB', '--cold-after', '1s'];
     return [...this.setup.flagsOf(server), '--gateway', this.gateways.join(), ...saving, ...this.flags];
   }
 
@@ -230,8 +223,7 @@ export class Operator<S extends Setup = Setup> {
       via.write(server, { name: String(++this.#lastName), bytes }, scratch),
     );
     if (handle === undefined) return undefined;
-    // Release 0.2.0 stores a git-lfs object as no more than an alias.
-    const isAlias = via.isByContent === true || (this.isMixed && via.gateway === 'lfs');
+    const isAlias = via.isByContent === true;
     const item: Item = { via, handle, bytes, isAlias, state: this.isCache && via.isEvictable ? 'either' : 'present' };
     this.ledger.record(item);
     return item;
@@ -272,7 +264,6 @@ export class Operator<S extends Setup = Setup> {
 
   async #remove(item: Item): Promise<void> {
     const { via, handle, bytes, state } = item;
-    if (this.isMixed && ['numbered file', 'git-lfs object'].includes(via.name)) return;
     const outcome = await this.#change(`remove the ${via.name} ${handle}`, (server) => via.remove!(server, handle));
     if (outcome === 'refused') return;
     if (via.isByContent) this.ledger.blobDeleted(bytes);

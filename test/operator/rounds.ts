@@ -1,5 +1,5 @@
 // The rounds of the operator test. A round runs its actions once, in an order that the seed decides, with traffic in
-// between. A round with an odd seed starts on release 0.2.0, and upgrades it. A round with accounts converts blobs
+// between. A round with an odd seed starts on the last release, and upgrades it. A round with accounts converts blobs
 // first, so that the other actions meet compressed and chunked ones.
 
 import { beforeAll } from 'vitest';
@@ -19,7 +19,7 @@ export function describeOperator<S extends Setup>(
   makeSetup: (directory: string, seed: number) => Promise<S>,
   actions: Actions<S>,
 ): void {
-  describeWith(name, 'small disks and the history of releases', smallDisks && findRelease('0.2.0'), (version) => {
+  describeWith(name, 'small disks and the history of releases', smallDisks && findRelease('0.11.0'), (version) => {
     let release: string;
 
     beforeAll(async () => {
@@ -39,7 +39,7 @@ interface Round<S extends Setup> {
   readonly actions: Actions<S>;
   readonly random: SeededRandom;
   readonly directory: string;
-  /** The command of release 0.2.0. */
+  /** The command of the last release. */
   readonly release: string;
 }
 
@@ -62,14 +62,14 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
     chosen === undefined ? isInRound(name, index, setup, random.seed) : name.match(chosen),
   );
   await operator.runAndClose(async () => {
-    const isUpgraded = random.seed % 2 === 1 && setup.isUnknownToRelease !== true;
+    const isUpgraded = random.seed % 2 === 1;
     if (isUpgraded) for (const server of setup.servers) server.program = release;
     await operator.start(...setup.servers);
     for (const via of interfaces) {
       await operator.until(`a ${via.name} is stored`, async () => (await operator.write(via)) !== undefined);
     }
     if (isUpgraded) {
-      operator.logStep('== upgrade from 0.2.0');
+      operator.logStep('== upgrade from the last release');
       await rollingRestart(operator, (server) => {
         server.program = undefined;
       });

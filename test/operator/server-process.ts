@@ -16,7 +16,7 @@ export class ServerProcess {
   peerPort = 0;
   /** With it, the server takes writes through S3. */
   s3Port: number | undefined;
-  /** The command of an earlier release; undefined for this one. */
+  /** The command of the last release; undefined for this one. */
   program: string | undefined;
   env: Readonly<Record<string, string>> = {};
   /** See `Endpoint`. */

@@ -138,7 +138,9 @@ describe.each([
       const all = await cache.store(60);
       await cache.runTasks();
       expect((await cache.present(all)).length * blobBytes).toBeLessThan(0.965 * bytesMax);
-      expect((await cache.metric('evicted_early_blobs_total{kind="leased"}')) + (await cache.present(all)).length).toBe(60);
+      expect((await cache.metric('evicted_early_blobs_total{kind="leased"}')) + (await cache.present(all)).length).toBe(
+        60,
+      );
       expect((await cache.present(all)).length * blobBytes).toBeGreaterThan(0.8 * bytesMax);
       expect(await cache.metric('refused_writes_total')).toBe(0);
       expect(await cache.metric('evicted_early_blobs_total{kind="recent"}')).toBeGreaterThan(0);

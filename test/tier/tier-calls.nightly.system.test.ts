@@ -9,7 +9,6 @@ import { Readable } from 'node:stream';
 import { Code } from '@connectrpc/connect';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
-import { CairnError } from '../../src/base/errors.js';
 import { connectionLimits } from '../../src/base/limits/connection.js';
 import { tierLimits } from '../../src/base/limits/tier.js';
 import { ClientCall } from '../../src/client/grpc/client-call.js';

@@ -17,9 +17,9 @@ async function serve(program: string | undefined, flags: readonly string[], env:
   return server;
 }
 
-describeWith('a tier beside 0.10.0', 'the git history', findRelease('0.10.0'), () => {
+describeWith('a tier beside the last release', 'the git history', findRelease('0.11.0'), () => {
   it.each(['tier', 'upstream'])('works with the %s of that release', { timeout: 600_000 }, async (old) => {
-    const released = await compileRelease('0.10.0');
+    const released = await compileRelease('0.11.0');
     const [ofTier, ofUpstream] = old === 'tier' ? [released, undefined] : [undefined, released];
     const central = await serve(ofUpstream, ['--data', await testDirectory(), '--cache', '1GiB']);
     const link = await startSlowProxy(central.url, Number.POSITIVE_INFINITY);
@@ -50,7 +50,7 @@ describeWith('a tier beside 0.10.0', 'the git history', findRelease('0.10.0'), (
   });
 });
 
-describeWith('a tier beside 0.11.0', 'the git history', findRelease('0.11.0'), () => {
+describeWith('removed keys beside the last release', 'the git history', findRelease('0.11.0'), () => {
   it.each(['tier', 'upstream', 'copies'])(
     'serves an outage after a removal, with the %s of that release',
     { timeout: 600_000 },

@@ -16,7 +16,7 @@ import type { NodeId } from '../../lib/raft/node-id.js';
 import type { Bootstrap } from './bootstrap.js';
 import type { ExchangeReceiver } from './exchange-stream.js';
 import type { ForwardedProposals } from './forwarded-proposals.js';
-import { firstVersion, type Group, type Member } from './group.js';
+import type { Group, Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
 import { groupMessage, memberMessage, memberOf, safeNumber } from './raft-messages.js';
 import type { SnapshotStore } from './snapshot-store.js';

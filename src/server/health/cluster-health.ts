@@ -162,9 +162,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   localBrokenLinks(): Promise<BrokenLink[]> {
-    return this.#linkTrial.run('', () =>
-      this.#tryLinks(this.#others().filter((node) => node.isOnline)),
-    );
+    return this.#linkTrial.run('', () => this.#tryLinks(this.#others().filter((node) => node.isOnline)));
   }
 
   async #tryLinks(nodes: readonly ClusterNode[]): Promise<BrokenLink[]> {

@@ -7,7 +7,6 @@ import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
-import { systemRandom } from '../../../src/base/random.js';
 import { absent, compareKeys, everyKey, keyText, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { encodeSpan, encodeTxn } from '../../../src/meta/postgres/postgres-messages.js';
@@ -16,8 +15,8 @@ import { del, expectCode, iterate, put, putOne, take, textAt } from '../../confo
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../../sim/linearizability.js';
 import { type Postgres, postgresPrograms, startPostgres } from '../../support/metadata/postgres.js';
 import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
-import { compileRelease, findRelease } from '../../support/releases/released-program.js';
 import { describeWith } from '../../support/runner/shared.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
 import { itRandom } from '../../support/simulation/it-random.js';
 import { seededRandom } from '../../support/simulation/random.js';
 
@@ -117,36 +116,24 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     }).finally(() => client.end());
   });
 
-  describeWith('and a server of 0.3.0', 'the git history', findRelease('0.3.0'), (release) => {
-    it('replaces the functions under it, but does not wait for a dump', async () => {
-      const { PostgresKv } = await import(
-        join(await compileRelease(release), '../../dist/meta/postgres/postgres-kv.js')
+  it('replaces the functions of 0.3.0, but does not wait for a dump', async () => {
+    await postgres.sql(readProjectFile('test/meta/postgres/schema-0.3.0.sql'));
+    const isMigrated = () =>
+      postgres.sql('select place from cairn.changes').then(
+        () => true,
+        () => false,
       );
-      const openOld = (): Promise<KvStore> =>
-        PostgresKv.open({ url: postgres.url, schema: 'cairn', variables: {}, clock, random: systemRandom });
-      const isMigrated = () =>
-        postgres.sql('select place from cairn.changes').then(
-          () => true,
-          () => false,
-        );
-      const old = await openOld();
-      await besideDump(async () => void (await putOne(await postgres.open(), key)));
-      expect(await isMigrated()).toBe(false);
-      let [count, isOver] = [1, false];
-      const writing = (async () => {
-        for (; !isOver; count++) await putOne(old, key);
-      })();
-      await expect.poll(() => postgres.open().then(isMigrated)).toBe(true);
-      const kv = await postgres.open();
-      for (let i = 0; i < 20; i++, count++) await putOne(kv, key);
-      isOver = true;
-      await writing.finally(() => old.close());
-      const restarted = await openOld();
-      expect(await restarted.get(key).finally(() => restarted.close())).toMatchObject({
-        version: count,
-        revision: count + 1,
-      });
+    await besideDump(async () => {
+      const unmigrated = await postgres.open();
+      for (let i = 0; i < 20; i++) await putOne(unmigrated, key);
     });
+    expect(await isMigrated()).toBe(false);
+    await postgres.closeEngines();
+    await expect.poll(() => postgres.open().then(isMigrated)).toBe(true);
+    const kv = await postgres.open();
+    expect(await kv.get(key)).toMatchObject({ version: 20, revision: 21 });
+    await putOne(kv, key);
+    expect(await kv.get(key)).toMatchObject({ version: 21, revision: 22 });
   });
 
   it('polls less often while only heartbeats change', async () => {

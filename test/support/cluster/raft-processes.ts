@@ -42,8 +42,6 @@ export interface RaftProcessesOptions {
   readonly flags?: readonly string[] | undefined;
   /** Added to the environment of every server. */
   readonly env?: RunOptions['env'];
-  /** False for a release that does not replicate blobs, whose group never settles. */
-  readonly settle?: boolean | undefined;
 }
 
 export class RaftProcesses {
@@ -84,7 +82,7 @@ export class RaftProcesses {
   static async start(directory: string, count: number, options?: RaftProcessesOptions): Promise<RaftProcesses> {
     const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
     const [peers, listen] = [addresses.slice(0, count), addresses.slice(count)];
-    return RaftProcesses.#found(new RaftProcesses(directory, peers, listen, [], options), options?.settle);
+    return RaftProcesses.#found(new RaftProcesses(directory, peers, listen, [], options));
   }
 
   /** Bootstraps a group with one server on each host. */
@@ -97,12 +95,12 @@ export class RaftProcesses {
     return RaftProcesses.#found(new RaftProcesses(directory, at(9100), at(9000), hosts, options));
   }
 
-  static async #found(group: RaftProcesses, settle = true): Promise<RaftProcesses> {
+  static async #found(group: RaftProcesses): Promise<RaftProcesses> {
     try {
       await Promise.all(group.names.map((name) => group.start(name)));
       // They have become ready in any order.
       group.#running = new Map(group.names.map((name) => [name, group.#running.get(name)!]));
-      if (settle) await group.settled();
+      await group.settled();
       return group;
     } catch (error) {
       await group.stop();

@@ -1,4 +1,4 @@
-// Builds a released version's command from this repository's history.
+// Builds the last release's command from this repository's history.
 
 import { spawnSync } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
@@ -7,16 +7,6 @@ import { run } from '../../clients/toolchains.js';
 import { projectRoot } from '../runner/project-root.js';
 
 const commits = {
-  '0.1.0': '76b99b4',
-  '0.2.0': 'b8ae4d9',
-  '0.3.0': '40e76ac',
-  '0.4.0': '91dedee8',
-  '0.5.0': '505b990a',
-  '0.6.0': 'e5c0f1b0',
-  '0.7.0': '16cff510',
-  '0.8.0': 'fa3d08ae',
-  '0.9.0': '2eb8fde4',
-  '0.10.0': '1a7bd455',
   '0.11.0': '2a80872f',
 } as const;
 

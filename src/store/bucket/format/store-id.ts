@@ -44,7 +44,8 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   }
   const id = new TextDecoder().decode(known.value);
   const write = () => objects.put(storeObject, [encodeStoreObject(id, encodedFormat)]);
-  const rewrite = () => write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
+  const rewrite = () =>
+    write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
   if (found === id) {
     // After a failure, a program that knows only format 1 still stops at the version of a table of contents.
     if (format === plainFormat) await rewrite();

@@ -10,7 +10,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { indexLoadCheck, sortedRunsCheck } from '../../../../src/server/health/watched-bucket.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { commitLogPrefix, nameAfter, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import {
   type BucketNodes,
   readWhole,
@@ -160,8 +160,7 @@ it('during its load, keeps only its sorted runs from being deleted', () =>
     await sleep(clock, 10_000);
     expect(needed.filter((name) => nodes.objects.has(name))).toEqual([]);
     for (const digest of digests) await readWhole(loaded, digest);
-  }),
-);
+  }));
 
 it('fails a listing whose partitions do not arrive in time', () =>
   withTurningNodes(async (nodes) => {

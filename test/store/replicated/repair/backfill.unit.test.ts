@@ -1,12 +1,10 @@
 // A node's blobs after a backfill. The simulated cluster covers nodes that come and go.
 
 import { expect, it } from 'vitest';
-import { systemClock } from '../../../../src/base/clock.js';
 import { hashHex } from '../../../../src/base/digest.js';
-import { CairnError, errorCode } from '../../../../src/base/errors.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { backfillPartition, type MoveDeps } from '../../../../src/store/replicated/repair/backfill.js';
 import type { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
