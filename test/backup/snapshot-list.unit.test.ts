@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { encodeOwner, ownerKey } from '../../src/backup/repository-rows.js';
 import { listOf, rebuildFromList, type SnapshotList } from '../../src/backup/snapshot-list.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
 import { nodesOf } from '../../src/format/tree/node-source.js';
@@ -30,7 +31,7 @@ async function backUpOnce() {
   // A search takes only the snapshots that are newer than the listed ones.
   const { storedAt } = await repository.find();
   await expect.poll(() => Date.now(), { interval: 1 }).toBeGreaterThan(storedAt);
-  return { original, store, repository, saved, rebuild };
+  return { kv, original, store, repository, saved, rebuild };
 }
 
 it('lists a snapshot before anything is pruned', async () => {
@@ -81,4 +82,14 @@ it('finds the snapshots of a server that has taken the repository over, and make
   expect((await rebuilt.find()).tree).toEqual(taken.tree);
   expect(await rebuilt.owner()).toBe(await repository.owner());
   await expect(rebuilt.belongTo(former)).rejects.toThrow('--take-back');
+});
+
+it('lets a server take back a repository whose row lacks the former owners, as before 0.10.0', async () => {
+  const { kv, repository } = await backUpOnce();
+  const former = (await repository.owner())!;
+  await kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeOwner({ cluster: 'drill' }) }] });
+  await expect(repository.belongTo('other', undefined, true)).rejects.toThrow('choose another repository');
+  await expect(repository.belongTo(former)).rejects.toThrow('--take-back');
+  await repository.belongTo(former, undefined, true);
+  expect(await repository.owner()).toBe(former);
 });

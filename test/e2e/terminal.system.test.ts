@@ -11,6 +11,7 @@ import { ShellTerminal, terminalProgram } from '../support/processes/shell-termi
 import { describeWith } from '../support/runner/shared.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { serve } from '../support/servers/served.js';
+import { startTestServer } from '../support/servers/tiers.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
 
@@ -94,7 +95,7 @@ describeWith('a terminal', 'script of util-linux', terminalProgram, () => {
         return super.stat(hashes, options);
       }
     }
-    const old = await serve(new MemoryStore());
+    const old = await startTestServer({});
     const client = connect(old.url);
     const statusOf = async () => (await (await client.cluster()).nodes())[0]!.status;
     const other = await serve(new StalledStore());

@@ -121,7 +121,9 @@ export function tokenRights(
     const allowed = grantOperations.filter((each) => allows(both, each, namespace));
     const lacking = allowed.length === 0 ? (wanted[0] ?? 'anything') : wanted.find((each) => !allowed.includes(each));
     if (lacking !== undefined) throw refusal(`${lacking} in ${JSON.stringify(namespace)}`);
-    return { namespace, operations: wanted.length === 0 ? allowed : wanted };
+    // `write` includes `cache`, so naming both would only lengthen what users are shown.
+    const all = allowed.filter((each) => each !== 'cache' || !allowed.includes('write'));
+    return { namespace, operations: wanted.length === 0 ? all : wanted };
   });
   return { operations: [], grants: mergeGrants(grants) };
 }

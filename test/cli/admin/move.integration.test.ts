@@ -10,6 +10,7 @@ import { basic, password } from '../../support/access/accounts.js';
 import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
 import { runCairn, spawnCairn } from '../../support/processes/cairn-process.js';
 import { serve } from '../../support/servers/served.js';
+import { startTestServer } from '../../support/servers/tiers.js';
 import { seededRandom } from '../../support/simulation/random.js';
 import { withDirectory } from '../../support/stores/local-store.js';
 import { MemoryStore } from '../../support/stores/memory-store.js';
@@ -55,7 +56,7 @@ class ForgetfulStore extends MemoryStore {
 }
 
 it('restores the state of the source if the last step fails', async () => {
-  const [old, other] = [await serve(new MemoryStore()), await serve(new ForgetfulStore())];
+  const [old, other] = [await startTestServer({}), await serve(new ForgetfulStore())];
   const client = connect(old.url);
   await client.put(Buffer.from('hello'));
   const cluster = await client.cluster();
@@ -79,7 +80,7 @@ it('restores the state of the source however many SIGHUPs arrive', async () => {
       return super.stat(hashes, options);
     }
   }
-  const [old, other] = [await serve(new MemoryStore()), await serve(new HangingUpStore())];
+  const [old, other] = [await startTestServer({}), await serve(new HangingUpStore())];
   const client = connect(old.url);
   await client.put(Buffer.from('hello'));
   const cluster = await client.cluster();
@@ -95,7 +96,7 @@ it('restores the state of the source however many SIGHUPs arrive', async () => {
 });
 
 it("names the destination if that refuses the source's token", async () => {
-  const [old, other] = [await serve(new MemoryStore()), await serve(new MemoryStore())];
+  const [old, other] = [await startTestServer({}), await serve(new MemoryStore())];
   const [token, toToken] = [await addAdmin(old.url), await addAdmin(other.url)];
   const move = (...flags: string[]) =>
     runCairn(['move', other.url, ...flags], { server: old.url, env: { CAIRN_TOKEN: token } });
@@ -120,7 +121,7 @@ async function addAdmin(url: string): Promise<string> {
 }
 
 it('overwrites a file of the destination only with --replace', async () => {
-  const [old, other] = [await serve(new MemoryStore()), await serve(new MemoryStore())];
+  const [old, other] = [await startTestServer({}), await serve(new MemoryStore())];
   for (const { url } of [old, other]) await (await fetch(`${url}/files/a`, { method: 'PUT', body: url })).text();
   const read = async () => (await fetch(`${other.url}/files/a`)).text();
   const { stderr } = await runCairn(['move', other.url], { server: old.url });

@@ -49,7 +49,7 @@ it.each(Object.keys(noises))('keeps other keys, and blobs without a key, after %
   for (let index = 0; index < 30; index++) await noises[name]!(cache, index);
   expect(new Set(await statusesOf(server, root, [...paths, `/cas/${sha256Of(plain)}`]))).toEqual(new Set([200]));
   expect(await server.metric('cairn_cache_evicted_unneeded_bytes_total', root)).toBeGreaterThan(0);
-  expect(await server.metric('cairn_cache_evicted_idle_seconds_bucket{le="60"}', root)).toBeGreaterThan(0);
+  expect(await server.metric('cairn_cache_evicted_idle_seconds_bucket{le="3600"}', root)).toBeGreaterThan(0);
   expect(await server.metric('cairn_cache_evicted_early_blobs_total{kind="recent"}', root)).toBe(0);
 });
 

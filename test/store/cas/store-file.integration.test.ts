@@ -85,6 +85,7 @@ describe('the store file', () => {
   });
 
   test('gets all feature bits when a record needs one', async () => {
+    await (await open()).release();
     await writeFile(join(directory, 'CAIRN'), storeText());
     const file = await open();
     expect(await readFile(join(directory, 'CAIRN'), 'latin1')).toBe(storeText());

@@ -75,19 +75,28 @@ itRandom('a row of any form survives its record, a table slot and the index', 30
 
 const plain: BlobRow = { size: 100_000, segment: 1, offset: 8, large: true };
 
-it.each<{ name: string; row: BlobRow; version: number }>([
-  { name: 'a plain blob', row: { ...plain, isMovable: true, encoding: 'incompressible' }, version: 1 },
-  { name: 'a key record', row: { ...plain, size: 50, large: false, keyRecord: true }, version: 2 },
-  { name: 'a compressed blob', row: { ...plain, encoding: 'compressed', storedSize: 800 }, version: 3 },
-  { name: 'a chunked blob', row: { ...plain, large: false, encoding: 'chunked' }, version: 3 },
-  { name: 'a chunk', row: { ...plain, collectable: 'chunk' }, version: 3 },
-])('the totals of $name need version $version', ({ row, version }) => {
+it.each<{ name: string; row: BlobRow }>([
+  { name: 'a plain blob', row: { ...plain, isMovable: true, encoding: 'incompressible' } },
+  { name: 'a key record', row: { ...plain, size: 50, large: false, keyRecord: true } },
+  { name: 'a compressed blob', row: { ...plain, encoding: 'compressed', storedSize: 800 } },
+  { name: 'a chunked blob', row: { ...plain, large: false, encoding: 'chunked' } },
+  { name: 'a chunk', row: { ...plain, collectable: 'chunk' } },
+])('encodes the totals of $name', ({ row }) => {
   const usage = new SegmentUsage();
   for (const each of [plain, row]) usage.addBlob(each);
   const value = encodeUsage(usage);
-  expect(value[0]).toBe(version);
+  expect(value[0]).toBe(3);
   expect({ ...decodeUsage(value) }).toEqual({ ...usage });
   expect(decodeUsage(value).blobBytes(1)).toBe(usage.blobBytes(1));
-  usage.removeBlob(row);
-  expect(encodeUsage(usage)[0]).toBe(1);
+});
+
+it.each([
+  { keyRecords: 0, hex: '010000000000000002000000000000002c0100000000000001000000f40100000000000038b982fc' },
+  {
+    keyRecords: 4,
+    hex: '020000000000000002000000000000002c010000000000000400000000000000000000000000000001000000f401000000000000ddb6b29b',
+  },
+])('decodes the totals of versions 1 and 2, with $keyRecords key records', ({ keyRecords, hex }) => {
+  const usage = decodeUsage(Buffer.from(hex, 'hex'));
+  expect([usage.blobs, usage.bytes, usage.keyRecords, usage.blobBytes(1)]).toEqual([2, 300, keyRecords, 500]);
 });
