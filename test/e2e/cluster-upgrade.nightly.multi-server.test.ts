@@ -45,11 +45,6 @@ describeWith('a group of the last release', 'the whole git history', findRelease
           logs.push(`${name} before its upgrade:\n${await group.kill(name, 'SIGTERM')}`);
           await group.start(name);
           await group.settled();
-          // Neither release suspends GC or conversions beside the other.
-          for (const server of urls) {
-            const { code, stdout, stderr } = await runCairn(['gc', '--json'], { server });
-            expect([code, stdout + stderr]).toEqual([0, expect.not.stringMatching(/upgrade|runs Cairn/)]);
-          }
         }
         await load.end();
         for (const url of urls) expect(await findMissing(url, load.ledger, directory)).toEqual([]);
@@ -57,6 +52,33 @@ describeWith('a group of the last release', 'the whole git history', findRelease
         expect(load.ledger.troubles, logs.join('\n')).toEqual([]);
       } finally {
         await load.end();
+        await group.stop();
+      }
+    }));
+
+  it('suspends GC and conversions through neither an old nor a new node', () =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
+      try {
+        const [upgraded, old] = group.names as [string, string];
+        group.program = undefined;
+        await group.kill(upgraded, 'SIGTERM');
+        await group.start(upgraded);
+        await group.settled();
+        const isStored = async (body: string) =>
+          (await runCairn(['get', formatHash(digestBlob(Buffer.from(body)).hash)], { server: group.urls[0] })).code ===
+          0;
+        for (const name of [upgraded, old]) {
+          const server = group.urlOf(name)!;
+          await fetch(`${server}/files/a`, { method: 'PUT', body: name });
+          expect(await isStored(name)).toBe(true);
+          // The last release deletes without a grace period.
+          await runCairn(['file', 'rm', 'a'], { server: group.urlOf(old) });
+          const { code, stdout, stderr } = await runCairn(['gc', '--json'], { server });
+          expect([code, stdout + stderr]).toEqual([0, expect.not.stringMatching(/upgrade|runs Cairn/)]);
+          await expect.poll(() => isStored(name)).toBe(false);
+        }
+      } finally {
         await group.stop();
       }
     }));
