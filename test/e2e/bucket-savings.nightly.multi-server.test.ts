@@ -1,4 +1,4 @@
-// Compression at rest and chunk sharing on a bucket that real servers share, also with release 0.2.0.
+// Compression at rest and chunk sharing on a bucket that real servers share.
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -22,7 +22,6 @@ import { withDirectory } from '../support/stores/local-store.js';
 const first = textBytes(seededRandom(1), 4_000_000);
 const second = withInsertion(first);
 const small = textBytes(seededRandom(2), 20_000);
-const _noise = Buffer.from(seededRandom(3).bytes(20_000));
 const slowly = { interval: 500 };
 
 const nameOf = (bytes: Uint8Array) => formatHash(digestBlob(bytes).hash);
@@ -72,7 +71,7 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
   });
   afterAll(() => Promise.all([bucket.stop(), metadata.stop()]));
 
-  type Start = (name: string, program?: string) => Promise<LocalProcess>;
+  type Start = (name: string) => Promise<LocalProcess>;
 
   const flagsOf = (folder: string) => [
     ...['--store', `s3://cairn/${folder}`, '--chunking', 'fastcdc:128KiB'],
@@ -85,12 +84,12 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
       const flags = flagsOf(folder);
       const servers: LocalProcess[] = [];
       const objects = await bucket.open(folder);
-      const start: Start = async (name, program = bundledCairn) => {
+      const start: Start = async (name) => {
         const [port] = await freePorts(1);
-        const server = cairnServer(program, name, { directory, flags, variables: bucket.variables, port: port! });
+        const server = cairnServer(bundledCairn, name, { directory, flags, variables: bucket.variables, port: port! });
         servers.push(server);
         await server.start();
-        if (program === bundledCairn) await untilRegistered(server, name);
+        await untilRegistered(server, name);
         return server;
       };
       try {

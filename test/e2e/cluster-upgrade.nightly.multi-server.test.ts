@@ -6,6 +6,7 @@ import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { password } from '../support/access/accounts.js';
 import { findUncached } from '../support/build-caches/bazel-calls.js';
 import { ClusterLoad, type Ledger, sha256Of } from '../support/cluster/cluster-load.js';

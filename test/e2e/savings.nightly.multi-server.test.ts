@@ -1,4 +1,4 @@
-// Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
+// Compression at rest and chunk sharing with real servers: alone, and as a cluster.
 
 import { appendFile, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

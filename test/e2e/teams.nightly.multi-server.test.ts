@@ -1,5 +1,5 @@
 // Two teams and a pull request on one server, set up by the commands of docs/operating/teams.md, with real build tools
-// and a real OIDC provider; and namespaces in a cluster, on a bucket, and beside release 0.2.0.
+// and a real OIDC provider; and namespaces in a cluster and on a bucket.
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

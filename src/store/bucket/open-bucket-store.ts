@@ -16,6 +16,8 @@ export interface BucketStoreOptions
   readonly cacheBytesMax: number;
   /** See `StoreIdDeps`. */
   readonly adoptsBucket?: boolean | undefined;
+  /** See `StoreIdDeps`. */
+  readonly isReader?: boolean | undefined;
 }
 
 /** Closing the store closes `objects`, not the metadata. Fails with `failed_precondition` if they do not match. */

@@ -431,7 +431,7 @@ describe('the chunks of a blob', () => {
     }));
 });
 
-it('raises the format of a bucket when it opens it', () =>
+it('raises the format of a bucket when it opens it, unless it only reads', () =>
   withTurningNodes(async (nodes) => {
     const text = () => Buffer.from(nodes.objects.get('CAIRN')!).toString();
     const first = await nodes.start();
@@ -440,6 +440,8 @@ it('raises the format of a bucket when it opens it', () =>
     const marked = text();
     expect(marked).toContain('format 2');
     nodes.objects.set('CAIRN', Buffer.from(marked.replace('format 2', 'format 1')));
+    await (await nodes.start({ isReader: true })).close();
+    expect(text()).toContain('format 1');
     const second = await nodes.start();
     expect([text(), await readBytes(second, hashOf(noise))]).toEqual([marked, Buffer.from(noise)]);
   }));

@@ -108,6 +108,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       findHeld: async () => [],
       use: undefined,
       isMetadataInBucket: true,
+      isReader: !isWritable,
       report: (level, message, details) => logger[level](details, message),
     });
     if (isWritable) {

@@ -1,6 +1,6 @@
 // Pairs a bucket with its metadata by a store id that both hold. A bucket whose metadata is different or lost is
 // refused before anything in it is changed. The object with the id also names the format. Format 1 is a subset
-// of format 2, so a server raises it when it opens the bucket.
+// of format 2, so a writer raises it when it opens the bucket.
 
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
@@ -21,6 +21,8 @@ export interface StoreIdDeps {
   readonly random: Random;
   /** Lets metadata without a store id adopt a bucket that has data, ahead of a rebuild. */
   readonly adoptsBucket?: boolean | undefined;
+  /** The caller only reads, so the bucket keeps its format. */
+  readonly isReader?: boolean | undefined;
 }
 
 /** Initializes a new store if neither side has an id. Fails with `failed_precondition` if they do not match. */
@@ -48,7 +50,7 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
   if (found === id) {
     // After a failure, a program that knows only format 1 still stops at the version of a table of contents.
-    if (format === plainFormat) await rewrite();
+    if (format === plainFormat && !deps.isReader) await rewrite();
     return id;
   }
   if (found !== undefined) {
