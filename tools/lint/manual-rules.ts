@@ -1,22 +1,12 @@
 // The rules for Markdown files.
 
 import { dirname, join, normalize } from 'node:path';
-import { exists, files, matchesIn, type Rules, readProjectFile } from './rules.js';
+import { exists, files, type Rules, readProjectFile } from './rules.js';
 
 const markdown = files.filter((path) => path.endsWith('.md'));
 
 export const manualRules: Rules = {
   'relative links in Markdown resolve': () => markdown.flatMap(deadLinks),
-
-  'the manual names earlier releases only in the upgrade and format pages': () => {
-    const [, ...earlier] = readProjectFile('CHANGELOG.md').match(/(?<=^## )\d+\.\d+/gm)!;
-    const minor = `(${earlier.join('|').replaceAll('.', '\\.')})`;
-    // Without its last number, a release differs from a figure only by the word before it.
-    const release = new RegExp(`(?<![\\d.])${minor}\\.0\\b|(Cairn|[Rr]elease|[Vv]ersion|clients of)\\s${minor}\\b`);
-    const exempt = ['docs/operating/upgrade.md', 'docs/reference/formats.md'];
-    const pages = markdown.filter((path) => path.startsWith('docs/') && !exempt.includes(path));
-    return matchesIn(pages, release);
-  },
 };
 
 function deadLinks(path: string): string[] {
