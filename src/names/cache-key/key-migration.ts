@@ -58,6 +58,8 @@ export interface KeyMigrationDeps {
   readonly store: Pick<NamedBlobs, 'stat' | 'open'>;
   readonly rules: Pick<WriteRules, 'isWriteOnce'>;
   readonly clock: Pick<Clock, 'now'>;
+  /** Whether no server writes the old forms any more. */
+  mayRun(): Promise<boolean>;
   onMigrated(keysCount: number): void;
 }
 
@@ -79,7 +81,7 @@ export class KeyMigration {
 
   constructor(private readonly deps: KeyMigrationDeps) {}
 
-  /** `isDue` must hold on one server, and only once no server writes the old forms. */
+  /** `isDue` must hold on one server. */
   start(tasks: TaskRunner, isDue: () => boolean): Task {
     const task = tasks.add({
       name: 'key-migration',
@@ -92,19 +94,20 @@ export class KeyMigration {
     return task;
   }
 
-  /** Continues the pass to its end. */
+  /** Continues the pass to its end, unless it must wait for the upgrade of a node. */
   async run(pace: () => Promise<void>, signal?: AbortSignal): Promise<void> {
-    const { kv, keyRecords, onMigrated } = this.deps;
+    const { kv, keyRecords, mayRun, onMigrated } = this.deps;
     let count = 0;
     for (;;) {
       const row = await kv.get(progressKey);
       const { after, done } = (row ? decodeJsonRow(row.value) : {}) as Progress;
       if (done) break;
       const from = after === undefined ? undefined : parseHash(after);
+      this.#rangesLeft = 256 - (from?.[0] ?? 0);
+      if (!(await mayRun())) return;
       const page = await keyRecords.list(from, storeLimits.keyRecordsListedCountMax);
       // A store without keys needs no row.
       if (page.length === 0 && row === undefined) break;
-      this.#rangesLeft = 256 - (from?.[0] ?? 0);
       await pace();
       const oldKeys = oldKeysIn(page);
       const migrated = await concurrently(oldKeys, migrationConcurrencyMax, signal, (each) =>

@@ -209,7 +209,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       return { kind: 'old_alias' };
     },
     async writeNotes(records) {
-      // A restore can bring git-lfs objects of 0.2.0, which have no rows.
+      // A restore can bring git-lfs objects that have no rows.
       if (records.some(({ bytes }) => isUnclassifiedAlias(bytes))) await deps.namesMark?.recordNames();
       await mergeKeyRecords(keyRecords, records);
       if (await requestMigration(kv, records)) migration?.wake();
@@ -273,6 +273,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       keyRecords,
       store: deps.keyScanner.reading.blobs,
       rules: deps.namespaces.rules,
+      mayRun: () => deps.releaseGate.areAllUpgraded(),
       onMigrated: (keys) => logger.info({ keys }, 'migrated cache keys to their present form'),
     }).start(deps.tasks, scansAll);
     closers.add(() => migration?.close());

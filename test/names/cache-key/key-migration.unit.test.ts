@@ -22,14 +22,14 @@ const overGrpc = (instance: string, action = hex) => ({ namespace: `bazel/${inst
 const overHttp = (instance: string) => ({ namespace: `http/${instance}`, key: `ac/${hex}` });
 
 /** The namespace `once` is write-once. */
-async function setUp() {
+async function setUp(mayRun = async () => true) {
   const [kv, keyRecords, store] = [await memoryKv(), new MemoryKeyRecords(), new MemoryStore()];
   let writesLeft = Number.POSITIVE_INFINITY;
   const write: MemoryKeyRecords['write'] = (records) =>
     writesLeft-- > 0 ? MemoryKeyRecords.prototype.write.call(keyRecords, records) : Promise.reject(new Error('killed'));
   keyRecords.write = write;
   const rules = { isWriteOnce: (name: string) => name === 'once' };
-  const deps = { kv, keyRecords, store, rules, clock: { now: () => 1000 }, onMigrated() {} };
+  const deps = { kv, keyRecords, store, rules, clock: { now: () => 1000 }, mayRun, onMigrated() {} };
   return {
     kv,
     keyRecords,
@@ -127,4 +127,15 @@ it('runs once, and again for an import, even one that overtakes it', async () =>
   await requestMigration(kv, [later]);
   await migrate();
   expect(await read(resultName('later', hex))).toBe('later');
+});
+
+it('waits until all nodes are upgraded', async () => {
+  let areUpgraded = false;
+  const { put, migrate, read } = await setUp(async () => areUpgraded);
+  await put(overGrpc('web'), 'result');
+  await migrate();
+  expect(await read(overGrpc('web'))).toBe('result');
+  areUpgraded = true;
+  await migrate();
+  expect(await read(resultName('web', hex))).toBe('result');
 });
