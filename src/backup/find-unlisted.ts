@@ -1,4 +1,4 @@
-// Finds the snapshots that a repository's list lacks, because an earlier release has added them, or the backup could
+// Finds the snapshots that a repository's list lacks, because they are older than the list, or the backup could
 // not write the list. It searches the small blobs that no listed snapshot has for their roots.
 
 import type { BlobHash } from '../base/digest.js';

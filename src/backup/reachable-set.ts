@@ -55,7 +55,7 @@ export async function findReachable({ store, kv, kinds, present, onIncomplete }:
   return reachable;
 }
 
-/** The values of cache keys, and the blobs that may be git-lfs objects of 0.2.0. A missing value was evicted or overwritten. */
+/** The values of cache keys, and the blobs that may be git-lfs objects without a row. A missing value was evicted or overwritten. */
 export async function findKeyed(kinds: DataKinds, keyRecords: Pick<KvStore, 'range'>) {
   const [keyed, unclassified] = [new HashSet(), new HashSet()];
   for await (const { value } of allRows(keyRecords)) {

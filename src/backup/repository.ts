@@ -153,7 +153,7 @@ export class BackupRepository {
     await put({ ...ownerAfter(owner, cluster), isTakenBack: succeeds ? undefined : true });
   }
 
-  /** Releases before 0.10.0 do not record the former owners. */
+  /** A row may lack the former owners. */
   async #hasSnapshotOf(cluster: string): Promise<boolean> {
     for await (const snapshot of this.list()) if ((await clusterOf(this.store, snapshot)) === cluster) return true;
     return false;

@@ -16,7 +16,7 @@ import type { RowDb } from '../meta/row-db.js';
 
 const folder = 'saved/';
 const copies = [1, 2];
-/** Releases before 0.10.0 write one object, whose name has no number of a copy. They read the last of any. */
+/** Releases before 0.10.0 wrote one object, whose name has no number of a copy. */
 const copyName = /^saved\/\d+-\d-/;
 
 /** Throws `failed_precondition` if the bucket is a backup repository: a server would treat its objects as orphans. */

@@ -112,5 +112,5 @@ export function formatDigest(digest: Digest): string {
   return `${formatHash(digest.hash)} ${digest.size}`;
 }
 
-/** Stands in a response for a hash that the caller may not learn. Released clients would fail on a missing one. */
+/** Stands in a response for a hash that the caller may not learn. Clients would fail on a missing one. */
 export const withheldHash = new Uint8Array(hashLength) as BlobHash;

@@ -28,13 +28,17 @@ export function checkRelease(
 }
 
 function refuseEarlier(release: string | undefined): void {
-  if (rankOf(release ?? '') >= rankOf(releaseMin)) return;
+  if (isAtLeast(release ?? '', releaseMin)) return;
   const found = release ? `runs ${release}` : 'does not report its release';
   const message = `the server ${found}, and may ignore the restrictions of this call: upgrade it to ${releaseMin} or later`;
   throw new CairnError('unimplemented', message, { reason: 'old_server' });
 }
 
-/** Orders releases by their major and minor number. NaN for any other text. */
+/** Compares the major and minor numbers. False if `release` is any other text. */
+export function isAtLeast(release: string, min: string): boolean {
+  return rankOf(release) >= rankOf(min);
+}
+
 function rankOf(release: string): number {
   const [, major, minor] = /^(\d+)\.(\d+)\./.exec(release) ?? [];
   return Number(major) * 2 ** 20 + Number(minor);

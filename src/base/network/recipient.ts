@@ -3,7 +3,7 @@
 
 import { CairnError } from '../errors.js';
 
-/** Carries `encodeRecipient` of a node id. Releases up to 0.8.0 neither send nor check it. */
+/** Carries `encodeRecipient` of a node id. */
 export const recipientHeader = 'x-cairn-recipient';
 
 /** A node that registers through the API may have any characters in its id. */

@@ -9,6 +9,6 @@ export type DeletionCause =
   /**
    * Cache eviction. A server retains a blob that it has leased, unless it breaks leases. It also retains a blob that was
    * used within one lease period plus `unusedSeconds`, which is negative if a full cache evicts more recent blobs. That
-   * is sent as an unsigned 32-bit number, so that a server of 0.2.0 retains every blob.
+   * is sent as an unsigned 32-bit number.
    */
   | { readonly unusedSeconds: number };

@@ -113,7 +113,7 @@ export class Sha256Store implements NamedBlobs {
     if (!options.readsAll) watchForConcurrentWrite().catch(() => {});
     let alias: KeyRecord | undefined;
     // The alias is written even if it exists, because concurrent uploads of the same bytes wait for that write. It keeps
-    // the bytes of a 0.2.0 alias, which protect the blob from eviction.
+    // the bytes of a known alias, which may protect the blob from eviction.
     const aliasOf = async (blob: Digest) => {
       stopWaiting();
       const [known] = await keyRecords.read([expect.hash]);

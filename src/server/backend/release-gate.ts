@@ -10,6 +10,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { HttpCaller } from '../../client/files/http-caller.js';
 import { textOf } from '../../client/files/read-body.js';
+import { isAtLeast } from '../../client/release-check.js';
 import type { Credentials } from '../../client/transport/connect-options.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -43,8 +44,6 @@ export const releaseCapabilities = [
   newestCapability,
 ];
 
-const isBefore = (release: string, other: string) => release.localeCompare(other, 'en', { numeric: true }) < 0;
-
 const registeredRelease = ({ capabilities }: ClusterNode) =>
   capabilities.find((name) => name.startsWith(releasePrefix))?.slice(releasePrefix.length);
 
@@ -66,7 +65,7 @@ export async function refuseOldNodes(deps: AskingDeps & Runtime & { readonly kv:
   const releases = await Promise.all(nodes.map((node) => releaseOf(deps, view, node))).finally(() => view.close());
   for (const [at, { nodeId, url, isOnline }] of nodes.entries()) {
     const release = releases[at];
-    if (release !== undefined && isBefore(release, oldestRelease))
+    if (release !== undefined && !isAtLeast(release, oldestRelease))
       throw new CairnError('failed_precondition', `${mismatch(`node ${nodeId} at ${url}`, release)}: ${stopAll}`);
     // Servers on a bucket may be unable to call each other.
     if (release === undefined && isOnline && config.bucket !== undefined && nodeId !== config.nodeId)
@@ -81,7 +80,7 @@ export async function refuseOldUpstream(
   tls: Credentials,
 ): Promise<void> {
   const release = await unlessSilent(deps.clock, (signal) => documentedRelease(deps, url, tls, signal));
-  if (release === undefined || !isBefore(release, oldestRelease)) return;
+  if (release === undefined || isAtLeast(release, oldestRelease)) return;
   const message = `${mismatch(`the upstream ${url}`, release)}: upgrade the upstream first`;
   throw new UpstreamUnusable(message, 'the upstream needs an upgrade');
 }
@@ -106,7 +105,7 @@ export class ReleaseGate {
       const isAncient = node.capabilities.length > 0 && !node.capabilities.includes(newestCapability);
       const release = this.#ask(node).release;
       if (release === undefined) return isAncient ? [mismatch(node.nodeId, `before ${oldestRelease}`)] : [];
-      return isBefore(release, oldestRelease) ? [mismatch(node.nodeId, release)] : [];
+      return isAtLeast(release, oldestRelease) ? [] : [mismatch(node.nodeId, release)];
     });
     return found[0];
   }

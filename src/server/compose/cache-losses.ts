@@ -24,7 +24,7 @@ export async function settleCacheLosses(deps: CacheLossesDeps, onAccepting: () =
   const { loss, metadataDoubt } = trust;
   if (loss === undefined && metadataDoubt === undefined) {
     if (!namesMark.isUnknown) return;
-    // A git-lfs object of 0.2.0 has no row.
+    // Such a blob may be a git-lfs object, and so count as named.
     const listNotes = disk.keyRecords.list.bind(disk.keyRecords);
     const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: 0 });
     await unclassified.find();

@@ -141,7 +141,7 @@ it.each([
   expect(nodes.failed).toContain(2);
 });
 
-it('sends evidence that a leader of an earlier release ignores', () => {
+it('sends evidence that the core of a leader ignores', () => {
   const { group, term, lastIndex } = settledGroup();
   const before = group.core(1).status();
   const evidence = { rejected: true, index: 0, hintIndex: lastIndex + 1, hintTerm: term };

@@ -146,7 +146,7 @@ function randomRule(random: SeededRandom): KeepRule {
   return { last: 1 + random.below(4), ...others };
 }
 
-/** What release 0.7.0 keeps, which knows only the counts. */
+/** What the counts alone keep. */
 function keptByCounts(versions: readonly ModelVersion[], rule: KeepRule | undefined): ModelVersion[] {
   const keeps = rule && retentionFilter(rule);
   return versions.filter(({ storedAt }) => keeps?.(storedAt) ?? true);

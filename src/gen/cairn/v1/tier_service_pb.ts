@@ -144,7 +144,7 @@ export type GetUpstreamInfoResponse = Message<"cairn.v1.GetUpstreamInfoResponse"
 
   /**
    * When a client last asked to remove cache keys, in Unix milliseconds. Evictions do not count. 0 if none has, or if the
-   * server cannot tell at the moment. Since 0.12.0.
+   * server cannot tell at the moment.
    *
    * @generated from field: uint64 keys_removed_at_ms = 12;
    */
