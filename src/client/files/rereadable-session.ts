@@ -207,8 +207,8 @@ export class ResumableSession extends UploadSession {
     try {
       return (await this.#compare(read(0), signal)) === undefined;
     } catch (error) {
-      // The checksums need the right to read.
-      if (errorCode(error) === 'permission_denied') return this.#differsFromSent(read, signal);
+      // The checksums need the right to read. The server hides them from a caller that may read only other names.
+      if (['permission_denied', 'not_found'].includes(errorCode(error))) return this.#differsFromSent(read, signal);
       throw error;
     }
   }
