@@ -1,7 +1,7 @@
 // Prompts for account names and passwords, without echoing secrets. Secrets may also come from standard input, but
 // never from the command line, which other processes can read.
 
-import { createInterface } from 'node:readline';
+import { createInterface, type Interface, type ReadLineOptions } from 'node:readline';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { exitCodes } from './exit-codes.js';
@@ -83,13 +83,7 @@ async function readTyped(
   { isShown }: { readonly isShown: boolean },
 ): Promise<string> {
   // This disables the terminal's echo, before the prompt in case input arrives immediately. Without an output, it has none of its own.
-  const editor = createInterface({
-    input,
-    output: isShown ? output : undefined,
-    terminal: true,
-    historySize: 0,
-    prompt,
-  });
+  const editor = openEditor({ input, output: isShown ? output : undefined, terminal: true, historySize: 0, prompt });
   const { promise: typed, resolve } = Promise.withResolvers<string | undefined>();
   editor.on('line', resolve).on('close', () => resolve(undefined));
   editor.on('SIGINT', interrupt).on('SIGCONT', () => editor.resume());
@@ -100,6 +94,15 @@ async function readTyped(
   if (!isShown || line === undefined) output.write('\n');
   if (line !== undefined && line.length > protocolLimits.passwordCharactersMax) throw tooLong();
   return line ?? '';
+}
+
+/** With `TERM=dumb`, readline would take Backspace for a character of the line. */
+function openEditor(options: ReadLineOptions): Interface {
+  if (process.env.TERM !== 'dumb') return createInterface(options);
+  process.env.TERM = '';
+  const editor = createInterface(options);
+  process.env.TERM = 'dumb';
+  return editor;
 }
 
 function tooLong(): CairnError {

@@ -206,7 +206,7 @@ export const objectStoreEnvironment = {
         ))
       )
         return undefined;
-      throw new CairnError('invalid_argument', `${path} cannot be read`, { cause });
+      throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
     }
   },
 };

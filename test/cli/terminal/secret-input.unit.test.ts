@@ -10,8 +10,8 @@ import {
   type SecretTerminal,
 } from '../../../src/cli/terminal/secret-input.js';
 
-// On a dumb terminal, readline edits nothing.
-beforeEach(() => void vi.stubEnv('TERM', 'xterm'));
+// On such a terminal, readline edits nothing by itself.
+beforeEach(() => void vi.stubEnv('TERM', 'dumb'));
 afterEach(() => void vi.unstubAllEnvs());
 
 const outputTo = (write: (text: string) => unknown) =>
