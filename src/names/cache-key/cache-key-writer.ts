@@ -39,10 +39,8 @@ export interface CacheKeyWriterDeps {
   /** Default: only the smallest values are received into memory. */
   readonly wholeBlobs?: WholeBlobs | undefined;
   readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
-  /** Whether values are stored as collectable blobs, which GC deletes once unreferenced. Default: standalone. */
-  readonly valuesAreCollectable?: boolean;
-  /** Whether the store takes `WriteOptions.isValue`. Default: it does not. */
-  readonly skipsValueLeases?: boolean;
+  /** A cache evicts its values like any standalone blob. Other servers store them as collectable blobs, which GC deletes. */
+  readonly isCache?: boolean;
   /** Whether other servers also delete blobs from this store. */
   isShared(): boolean;
   /** Whether blobs and key records go into one local log. */
@@ -90,11 +88,11 @@ export class CacheKeyWriter implements KeyCommitter {
   }
 
   async begin(requested: KeyWrite, options: KeyOptions): Promise<PendingKey> {
-    const { retention, valuesAreCollectable, skipsValueLeases } = this.deps;
+    const { retention, isCache } = this.deps;
     const name = storedWrite(requested);
     if (options.mustBeNew) await this.#refuseExisting(name);
     this.deps.refuseWrites();
-    const isValue = skipsValueLeases ? options.isValue : undefined;
+    const isValue = isCache ? options.isValue : undefined;
     const uncount = this.#count(name);
     let record: KeyRecord | undefined;
     let release: (() => void) | undefined;
@@ -104,7 +102,7 @@ export class CacheKeyWriter implements KeyCommitter {
       release ??= retention.hold(passingValue(hash));
     };
     return {
-      storage: { collectable: valuesAreCollectable || undefined, isValue },
+      storage: { collectable: isCache === false || undefined, isValue },
       hold,
       earlyRecord: async (value) => {
         record = await this.#earlyRecord(name, value, options.details);
@@ -259,11 +257,37 @@ export class CacheKeyWriter implements KeyCommitter {
     if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
   }
 
+  /**
+   * For `KeyMigration`: copies a record to its stored name, and returns whether it has. The later record wins, but in a
+   * write-once namespace an old one that hits does. A client's write that is in flight wins too.
+   */
+  adopt(old: LiveCacheKey): Promise<boolean> {
+    const { keyRecords, rules, removedBlobs, unneededFinder } = this.deps;
+    const name = storedWrite(old);
+    const text = textOf(name);
+    return this.#locks.hold(text, async () => {
+      if (this.#writers.has(text)) return false;
+      const known = await findCacheKey(keyRecords, name);
+      const displaced = known?.blob && (known as LiveCacheKey);
+      if (displaced && hashesEqual(displaced.blob.hash, old.blob.hash)) return false;
+      const isLater = known === undefined || known.writtenAt < old.writtenAt;
+      if (!isLater && !(displaced && rules.isWriteOnce(nameOfKey(name)) && (await rules.isHit(old)))) return false;
+      if (this.#writers.has(text)) return false;
+      const writtenAt = Math.max(old.writtenAt, (known?.writtenAt ?? 0) + 1);
+      const record = { key: recordKeyOf(name), bytes: encodeCacheKey({ ...old, ...name, writtenAt }) };
+      const uncount = this.#count(name);
+      await keyRecords.write([record]).finally(uncount);
+      if (displaced) await removedBlobs?.recordKeys([displaced]).then(() => unneededFinder?.onRemoved(displaced));
+      // A delete since the old record was read has not seen the copy.
+      return (await readCacheKey(keyRecords, old)) !== undefined || !(await this.#delete(name));
+    });
+  }
+
   /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
   async delete(name: CacheKeyName): Promise<boolean> {
     const stored = storedNameOf(name);
     let existed = false;
-    // `KeyMigration` must not bring a value back from another of the key's names.
+    // `KeyMigration` copies a value from these other names, and leaves it there too.
     for (const each of new Set([httpResultName(stored) ?? name, name, stored])) {
       if (await this.#delete(each)) existed = true;
     }

@@ -136,7 +136,7 @@ export function timeOf(record: Uint8Array): number {
 
 /** Returns the latest record under the name, which may be a tombstone. */
 export async function findCacheKey(
-  keyRecords: KeyRecordStore,
+  keyRecords: Pick<KeyRecordStore, 'read'>,
   name: CacheKeyName,
   options?: KeyReadOptions,
 ): Promise<CacheKey | undefined> {
@@ -146,7 +146,7 @@ export async function findCacheKey(
 
 /** Returns undefined for a missing or deleted key. Callers must treat a missing blob as a miss too. */
 export async function readCacheKey(
-  keyRecords: KeyRecordStore,
+  keyRecords: Pick<KeyRecordStore, 'read'>,
   name: CacheKeyName,
   options?: KeyReadOptions,
 ): Promise<LiveCacheKey | undefined> {

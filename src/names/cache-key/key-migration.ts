@@ -1,20 +1,17 @@
 // The one migration of stored data: a pass over the key records, which brings two old forms into the present one.
 //
-//   - A Bazel result under the name of its protocol moves to the name that all protocols share. Releases up to 0.3.0
+//   - A Bazel result under the name of its protocol is copied to the name that all protocols share. Releases up to 0.3.0
 //     stored every result so, and those up to 0.11.0 some that came from a tier.
 //   - A blob that 0.2.0 to 0.4.0 stored unchecked, as the value of a key `…/cas/HASH`, gets its SHA-256 alias.
 //
-// Each step can be repeated, and a record gives way only once its successor is durable. The position is in the metadata, so
-// that any server can continue the pass. Until it has reached a record, a lookup of that record misses.
+// Each step can be repeated. The old records stay, so that a concurrent scan of the keys, as by a backup or GC, misses no value.
+// The position is in the metadata, so that any server can continue the pass. Until it has reached a record, a lookup misses.
 
 import { createHash } from 'node:crypto';
 import { concurrently } from '../../base/async/concurrently.js';
-import { NameLocks } from '../../base/async/name-locks.js';
-import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashesEqual, hashHex, parseHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
-import type { WriteRules } from '../../base/names/namespace.js';
 import { blobPieces } from '../../base/store/blob-pieces.js';
 import type { NamedBlobs } from '../../base/store/blob-store.js';
 import type { KeyRecordStore, ListedKeyRecord } from '../../base/store/key-record-store.js';
@@ -23,17 +20,8 @@ import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
-import {
-  type CacheKeyName,
-  decodeCacheKey,
-  encodeCacheKey,
-  findCacheKey,
-  type LiveCacheKey,
-  nameOfKey,
-  recordKeyOf,
-  storedNameOf,
-  tombstoneOf,
-} from './cache-key.js';
+import { type CacheKeyName, decodeCacheKey, type LiveCacheKey, storedNameOf } from './cache-key.js';
+import type { CacheKeyWriter } from './cache-key-writer.js';
 import { encodeAlias } from './target.js';
 
 const progressKey = textKey('retain/key-migration');
@@ -56,8 +44,7 @@ export interface KeyMigrationDeps {
   };
   /** Its reads must lease nothing. */
   readonly store: Pick<NamedBlobs, 'stat' | 'open'>;
-  readonly rules: Pick<WriteRules, 'isWriteOnce'>;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly keyWriter: Pick<CacheKeyWriter, 'adopt'>;
   /** Whether no server writes the old forms any more. */
   mayRun(): Promise<boolean>;
   onMigrated(keysCount: number): void;
@@ -73,9 +60,12 @@ export async function requestMigration(
   return true;
 }
 
+/** For an import while no server runs. */
+export async function forgetMigration(kv: Pick<KvStore, 'txn'>): Promise<void> {
+  await kv.txn({ success: [{ kind: 'delete', range: { start: progressKey } }] });
+}
+
 export class KeyMigration {
-  /** Two old records can have one successor. */
-  readonly #names = new NameLocks();
   /** Of the 256 ranges of record keys. */
   #rangesLeft = 0;
 
@@ -129,28 +119,10 @@ export class KeyMigration {
   async #migrate(cacheKey: LiveCacheKey, pace: () => Promise<void>): Promise<boolean> {
     const claimed = claimedSha256Of(cacheKey);
     if (claimed !== undefined) return this.#addAlias(claimed, cacheKey.blob, pace);
-    const name = storedNameOf(cacheKey);
-    return this.#names.hold(hashHex(recordKeyOf(name)), () => this.#rename(cacheKey, name));
+    const [value] = await this.deps.store.stat([cacheKey.blob.hash]);
+    return value !== undefined && this.deps.keyWriter.adopt(cacheKey);
   }
 
-  /** The later record wins, but in a write-once namespace the old one does. An old record that loses stays as it is. */
-  async #rename(old: LiveCacheKey, name: CacheKeyName): Promise<boolean> {
-    const { keyRecords, store, rules, clock } = this.deps;
-    if ((await store.stat([old.blob.hash]))[0] === undefined) return false;
-    const known = await findCacheKey(keyRecords, name);
-    if (known?.blob === undefined || !hashesEqual(known.blob.hash, old.blob.hash)) {
-      const overrides = known?.blob !== undefined && rules.isWriteOnce(nameOfKey(name));
-      if (known !== undefined && known.writtenAt >= old.writtenAt && !overrides) return false;
-      const writtenAt = Math.max(old.writtenAt, (known?.writtenAt ?? 0) + 1);
-      await keyRecords.write([{ key: recordKeyOf(name), bytes: encodeCacheKey({ ...old, ...name, writtenAt }) }]);
-    }
-    // Another server's delete hides the blob, and then scans the keys. That scan must not miss both records.
-    if ((await store.stat([old.blob.hash], { intent: 'hold' }))[0] === undefined) return false;
-    await keyRecords.write([tombstoneOf(old, clock.now(), undefined, true)]);
-    return true;
-  }
-
-  /** The key stays, because it may be all that keeps the blob from GC. */
   async #addAlias(claimed: BlobHash, blob: Digest, pace: () => Promise<void>): Promise<boolean> {
     const { keyRecords, store } = this.deps;
     if ((await keyRecords.read([claimed]))[0] !== undefined) return false;

@@ -21,6 +21,8 @@ import {
   type LiveCacheKey,
   nameOfKey,
   type Removal,
+  readCacheKey,
+  storedNameOf,
   tombstoneOf,
 } from './cache-key.js';
 import type { ForEachPage } from './key-scan.js';
@@ -144,6 +146,13 @@ export class Namespaces {
       );
       count += (await this.#withValues(doomed)).length;
       await this.delete(doomed, { cause: 'deleted' });
+      // `KeyMigration` may have copied one of them to a position that this scan has passed.
+      const copied = doomed.filter((each) => storedNameOf(each) !== each);
+      const copies = await Promise.all(copied.map((each) => readCacheKey(this.deps.keyRecords, storedNameOf(each))));
+      await this.delete(
+        copies.filter((copy): copy is LiveCacheKey => copy !== undefined && copy.writtenAt < before),
+        { cause: 'deleted' },
+      );
       yield count;
     }
     await advanceRemovalTime(this.deps.keyRecords, this.deps.clock);

@@ -47,6 +47,9 @@ export const releaseCapabilities = [
 const registeredRelease = ({ capabilities }: ClusterNode) =>
   capabilities.find((name) => name.startsWith(releasePrefix))?.slice(releasePrefix.length);
 
+/** A program that has called RegisterNode lists nothing. */
+const isServer = ({ capabilities }: ClusterNode) => capabilities.length > 0;
+
 const mismatch = (who: string, release: string) =>
   `${who} runs Cairn ${release}, and ${version} works only with ${oldestRelease} or later`;
 
@@ -101,8 +104,7 @@ export class ReleaseGate {
   obstacle(): string | undefined {
     const found = this.#others().flatMap((node) => {
       if (!node.isOnline || registeredRelease(node) !== undefined) return [];
-      // A program that has called RegisterNode is no server, and lists nothing.
-      const isAncient = node.capabilities.length > 0 && !node.capabilities.includes(newestCapability);
+      const isAncient = isServer(node) && !node.capabilities.includes(newestCapability);
       const release = this.#ask(node).release;
       if (release === undefined) return isAncient ? [mismatch(node.nodeId, `before ${oldestRelease}`)] : [];
       return isAtLeast(release, oldestRelease) ? [] : [mismatch(node.nodeId, release)];
@@ -127,7 +129,7 @@ export class ReleaseGate {
   };
 
   /**
-   * Whether every other node, online or not, has registered its release, as 0.12.0 and later ones do. False while a Raft
+   * Whether every other server, online or not, has registered its release, as 0.12.0 and later ones do. False while a Raft
    * member has not registered, or this node is cut off from the metadata. True for a single server.
    */
   async areAllUpgraded(): Promise<boolean> {
@@ -137,7 +139,7 @@ export class ReleaseGate {
     return (
       nodeView.rows.isCurrent &&
       names.every((name) => nodeView.nodes.find(name) !== undefined) &&
-      this.#others().every((node) => registeredRelease(node) !== undefined)
+      this.#others().every((node) => !isServer(node) || registeredRelease(node) !== undefined)
     );
   }
 
@@ -167,8 +169,8 @@ async function releaseOf(deps: AskingDeps, { peers }: Pick<NodeView, 'peers'>, n
     try {
       return await peers.agentOf(node.nodeId).release(signal);
     } catch (error) {
-      // A server on a bucket has no AgentService.
-      if (errorCode(error) !== 'unimplemented') throw error;
+      // A server on a bucket has no AgentService, and one with a wrong clock refuses the token.
+      if (!['unimplemented', 'unauthenticated'].includes(errorCode(error))) throw error;
       return documentedRelease(deps, node.url, currentPeerTls(deps.config.raft)?.() ?? {}, signal);
     }
   };

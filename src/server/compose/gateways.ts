@@ -99,9 +99,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     sharesLog: () => backend.soleStore !== undefined,
     refuseWrites: deps.refuseWrites,
     clock,
-    // A cache evicts values like any standalone blob.
-    valuesAreCollectable: config.cache === undefined,
-    skipsValueLeases: config.cache !== undefined,
+    isCache: config.cache !== undefined,
     wholeBlobs,
     removedBlobs,
     unneededFinder: deps.unneededFinder,

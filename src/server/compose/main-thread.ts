@@ -337,6 +337,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     metrics,
     scansAll,
   });
+  const migration = retention.startMigration(scansAll, gateways.keys.keyWriter);
+  closers.add(() => migration?.close());
   const retentionCalls = { ...collectorCalls, cacheKeys };
   backend.keyRecords.cleaner.start(trust, (...dropped) => evictedKeys.add(...dropped));
   const { settled, shutdown, listenersFor, ...forWorkers } = composeHandlers({

@@ -18,7 +18,7 @@ import { type OwnStepsDeps, ownSteps } from '../../collect/own-steps.js';
 import { type StandaloneDeps, sweepStandalone } from '../../collect/standalone-blobs.js';
 import type { NodeSteps, OtherNodeSteps } from '../../collect/steps.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import { KeyMigration, requestMigration } from '../../names/cache-key/key-migration.js';
+import { KeyMigration, type KeyMigrationDeps, requestMigration } from '../../names/cache-key/key-migration.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
 import { isUnclassifiedAlias } from '../../names/cache-key/target.js';
@@ -85,6 +85,8 @@ export interface RetentionComposition {
    * returns true.
    */
   startCollector(scansAll: () => boolean, deletedFiles: DeletedFiles): Omit<RetentionCalls, 'cacheKeys'>;
+  /** The caller closes the task. A tier has none. */
+  startMigration(scansAll: () => boolean, keyWriter: KeyMigrationDeps['keyWriter']): Task | undefined;
 }
 
 const unclassifiedAdvice =
@@ -194,7 +196,6 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const readHolds = new ReadHolds({ store: blobs, retention: retaining, clock, cacheBytes: config.cache?.bytesMax });
   closers.add(() => readHolds.close());
 
-  /** Set once the collector runs, except on a tier. */
   let migration: Task | undefined;
   const calls: Omit<RetentionCalls, 'collect' | 'cacheKeys'> = {
     listNotes,
@@ -267,16 +268,6 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     const { keys, removedBlobs } = deps.keyScanner;
     if (chunked === undefined || steps === undefined || removedBlobs === undefined)
       return { ...calls, collect: (options: CollectOptions) => collector.collectAll(options) };
-    migration = new KeyMigration({
-      kv,
-      clock,
-      keyRecords,
-      store: deps.keyScanner.reading.blobs,
-      rules: deps.namespaces.rules,
-      mayRun: () => deps.releaseGate.areAllUpgraded(),
-      onMigrated: (keys) => logger.info({ keys }, 'migrated cache keys to their present form'),
-    }).start(deps.tasks, scansAll);
-    closers.add(() => migration?.close());
     const standalone: StandaloneDeps = {
       store: blobs,
       retaining,
@@ -311,6 +302,18 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     savings,
     steps,
     startCollector,
+    startMigration(scansAll, keyWriter) {
+      if (backend.hasOnlyCopies) return undefined;
+      migration = new KeyMigration({
+        kv,
+        keyRecords,
+        keyWriter,
+        store: deps.keyScanner.reading.blobs,
+        mayRun: () => deps.releaseGate.areAllUpgraded(),
+        onMigrated: (keys) => logger.info({ keys }, 'migrated cache keys to their present form'),
+      }).start(deps.tasks, scansAll);
+      return migration;
+    },
     findHeld: async (blobs, areStandalone) =>
       trust.vetoesDeletes || deps.releaseGate.obstacle() !== undefined || (hasChunkedBlobs() && mayMissClaims())
         ? [...blobs]

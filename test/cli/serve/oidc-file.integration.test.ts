@@ -68,7 +68,7 @@ it('reads the keys of `jwks` from beside the file, and refuses all but public on
   await expect(read(text.replace('cluster-keys.json', 'http://issuer.invalid/keys'))).rejects.toThrow('https://');
 });
 
-it('gives the settings the JSON of 0.3.0, whose hash is in the tokens that nodes of both releases exchange', async () => {
+it('gives the settings the JSON of the last release, whose hash is in the tokens that nodes of both releases exchange', async () => {
   const [settings] = await read(gitlab);
   expect(JSON.stringify({ ...settings, rules: settings!.rules.slice(0, 1) })).toBe(
     '{"url":"https://gitlab.com","audience":"https://cairn.example.com","tokenSeconds":3600,"rules":' +

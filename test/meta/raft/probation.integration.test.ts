@@ -72,7 +72,7 @@ async function writeAfterCall(given: { to?: bigint; toName?: string } = {}): Pro
 
 it.each([
   { name: 'its name', toName: 'one', want: 'unavailable' },
-  { name: 'no name, as releases up to 0.4.0 do', toName: '', want: 'unavailable' },
+  { name: 'no name', toName: '', want: 'unavailable' },
   { name: 'another name, as with a mistyped address', toName: 'two', want: 'written' },
 ])('after a call that expects $name, a write is $want', async ({ toName, want }) => {
   await start();

@@ -12,6 +12,7 @@ import { nodeFileSystem } from '../../../lib/log/node-file-system.js';
 import { currentRevision } from '../../../meta/current-revision.js';
 import { everyKey, prefixRange } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
+import { forgetMigration } from '../../../names/cache-key/key-migration.js';
 import { OfflineSavings } from '../../../savings/offline-savings.js';
 import { outboardsDirectory } from '../../../store/cas/outboards/outboard-paths.js';
 import { localForms } from '../../../store/copy/local-forms.js';
@@ -65,6 +66,7 @@ export async function markRestored(data: string, kv: KvStore, source: Pick<Snaps
   const id = await ensureClusterId(kv, systemRandom);
   const accounts = prefixRange(accountPrefix);
   if ((await kv.count(accounts)) > 0 || source.mayLack(accounts)) await accountsMarkFile(data).set();
+  await forgetMigration(kv);
   await forgetReachedRevision(data);
   const revision = source.mayLack(everyKey) ? 'distrusted' : await currentRevision(kv);
   await knownMetadataFile(data).write({ id, revision });
