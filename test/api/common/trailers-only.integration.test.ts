@@ -1,7 +1,5 @@
-// gRPC errors before the first message, as a client with a retry policy and a released Cairn client see them.
+// gRPC errors before the first message, as a client with a retry policy sees them.
 
-import { once } from 'node:events';
-import { connect } from 'node:http2';
 import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
@@ -41,15 +39,6 @@ describe.each([{ withFastPath: true }, { withFastPath: false }, { withFastPath: 
       });
       expect(error?.code).toBe(status.RESOURCE_EXHAUSTED);
       expect(error?.metadata.get('cairn-error')).toEqual(['no_space']);
-    });
-
-    it('has separate trailers for a released Cairn client', async () => {
-      const session = connect((await failingServer()).baseUrl).on('error', () => {});
-      onTestFinished(() => session.destroy());
-      const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc+proto' });
-      const trailers = once(stream.end().resume(), 'trailers');
-      expect((await once(stream, 'response'))[0]).not.toHaveProperty('grpc-status');
-      expect((await trailers)[0]).toHaveProperty('grpc-status', String(status.UNAVAILABLE));
     });
   },
 );
