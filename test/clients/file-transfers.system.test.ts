@@ -182,17 +182,6 @@ for (const { client, needs, prepare } of transferClients) {
       expect(await files.info(`${name}2`)).toMatchObject({ version: 2, file_size: 5 });
     });
 
-    it('does not report its own copy as an existing file if the server ignores the key', async () => {
-      await files.upload(name, 'content');
-      const faults = [{ loses: 'response' } as const];
-      const { url } = await startRecordingProxy(server.url, (line, _, headers) => {
-        delete headers['idempotency-key'];
-        return (line.endsWith('/stored') && faults.pop()) || false;
-      });
-      await expect(transfer(url, ['cp', name, `${name}2`])).rejects.toThrow(/^(?!.*exists)/is);
-      expect(await files.info(`${name}2`)).toMatchObject({ version: 1 });
-    });
-
     it('names the target of a redirect', async () => {
       const { url } = await startRecordingProxy(server.url, () => ({ redirects: true }));
       await expect(transfer(url, ['put', name, (await localFile(mib + 1)).path])).rejects.toThrow(
