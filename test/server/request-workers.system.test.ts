@@ -474,7 +474,7 @@ describe('a worker that fails', () => {
         if (Atomics.add(workerData.numbers.credentialGeneration, 0, 1) > 0) throw new Error('cannot start');
         workerData.port.postMessage([['notify', 'startup', 'ready', []]]);
         workerData.port.on('message', (messages) => {
-          if (messages.some(({ method }) => method === 'snapshot')) throw new Error('a defect');
+          if (messages.some((message) => message[3] === 'snapshot')) throw new Error('a defect');
         });`;
       const failures: Error[] = [];
       const workers = await RequestWorkers.start({

@@ -42,8 +42,14 @@ require('node:diagnostics_channel').subscribe('http.client.request.start', ({ re
   if (isMainThread && isForBucket) fs.writeSync(journal, `bucket ${request.getHeader('content-length') ?? 0}\n`);
   if (!isMainThread && !isForBucket) fs.writeSync(journal, `forward ${request.path}\n`);
 });
+/** The calls among the messages of a channel. Other ports post anything. */
+const callsIn = (messages) =>
+  [messages]
+    .flat()
+    .filter((message) => message?.[0] === 'call')
+    .map(([, id, service, method, args]) => ({ id, service, method, args }));
 if (isMainThread) {
-  record(MessagePort.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
+  record(MessagePort.prototype, 'postMessage', (messages) => callsIn(messages).map(raftLine).join('\n'));
 } else {
   // The main thread pings each worker every second, whatever the calls are.
   const pings = new Set();
@@ -51,12 +57,12 @@ if (isMainThread) {
   MessagePort.prototype.on = function (event, listener) {
     if (event === 'message') {
       on.call(this, event, (messages) => {
-        for (const message of [messages].flat()) if (message?.method === 'ping') pings.add(message.id);
+        for (const { method, id } of callsIn(messages)) if (method === 'ping') pings.add(id);
       });
     }
     return on.call(this, event, listener);
   };
-  const isWork = ({ kind, id }) => kind !== 'result' || !pings.delete(id);
+  const isWork = ([kind, id]) => kind !== 'result' || !pings.delete(id);
   record(MessagePort.prototype, 'postMessage', (messages) =>
     Array.isArray(messages) && messages.some(isWork) ? 'message' : '',
   );
