@@ -206,6 +206,7 @@ export class Evictor implements Quota {
   async forgetObstacle(): Promise<void> {
     await this.#rounds.settled();
     [this.#shortage, this.#refused, this.#survey, this.#pausedUntil] = [undefined, undefined, undefined, 0];
+    this.#blamedNames = undefined;
   }
 
   /** The largest blob that the disk can keep once all else is evicted that may be. Fails if eviction is unsafe. */
