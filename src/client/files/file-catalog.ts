@@ -25,7 +25,7 @@ import type {
 import { type FileCalls, filePath, getCall, isFileId, postCall, query } from './http-call.js';
 import { type MatchOptions, matchHeader } from './if-match.js';
 import { longCall } from './long-call.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 export interface Cancelable {
   readonly signal?: AbortSignal | undefined;

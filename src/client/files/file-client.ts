@@ -36,8 +36,8 @@ import { formOf, type NamedContent } from './form-body.js';
 import { filePath, getCall, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { dataOf } from './read-body.js';
+import { requireCurrentServer } from './require-current-server.js';
 import { type ReadFrom, ResumableSession } from './rereadable-session.js';
-import { requireCurrentServer } from './server-release.js';
 
 /** Defaults: retries, initial backoff, and cached files. */
 const fileRetriesCount = 3;

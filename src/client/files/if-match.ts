@@ -3,7 +3,7 @@
 import { wrongArgument } from '../arguments.js';
 import type { FileDetails } from './file-shapes.js';
 import type { FileCalls } from './http-call.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 export interface MatchOptions {
   /**

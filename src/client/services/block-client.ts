@@ -16,7 +16,7 @@ import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { checkClauseNames } from '../prune-rule.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 /** A file's number, from 1 to 2⁶⁴ − 1. */
 type FileNumber = number | bigint;

@@ -21,7 +21,7 @@ import {
 import { checkClauseNames } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 /** One version of a named tree. */
 export interface NamedTree {

@@ -37,7 +37,7 @@ import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import { type HoldDeps, holdUntil } from './hold-until.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 export interface CollectedBlobs {
   readonly blobs: number;

@@ -16,7 +16,7 @@ import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.js';
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
-import { requireCurrentServer } from './server-release.js';
+import { requireCurrentServer } from './require-current-server.js';
 
 export interface FollowedRecord {
   /** The record's byte offset in the stream. */

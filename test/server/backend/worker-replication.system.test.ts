@@ -13,8 +13,8 @@ function hidePlacementFromWorker(): void {
   const watching = Promise.withResolvers<void>();
   let watchesCount = 0;
   vi.spyOn(EtcdKv.prototype, 'watch').mockImplementation(function (this: EtcdKv, range, options) {
-    // The first watch is the main thread's.
-    if (keyName(range.start) !== 'cluster/' || ++watchesCount === 1) return watch.call(this, range, options);
+    // The first two watches are the main thread's: that of its check of releases, and its own.
+    if (keyName(range.start) !== 'cluster/' || ++watchesCount <= 2) return watch.call(this, range, options);
     watching.resolve();
     return watch.call(this, { start: range.start }, options);
   });
