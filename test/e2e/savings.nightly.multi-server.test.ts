@@ -126,10 +126,11 @@ describe('one server', () => {
     withDirectory((data) =>
       withServer(data, ['--workers', '1'], async (url) => {
         await put(url, ...all);
-        const { savedBytes, storedBytes, ...space } = await gc(url);
+        const { savedBytes, storedBytes, freedBytes, ...space } = await gc(url);
         expect(space).toEqual({ logicalBytes, keptPathBytes: 0, obstacles: [], nodeCount: 1 });
         expect(storedBytes).toBeLessThan(0.33 * logicalBytes);
         expect(savedBytes).toBe(logicalBytes - storedBytes);
+        expect(freedBytes).toBeGreaterThan(0.5 * logicalBytes);
         expect(await largeFiles(data)).toEqual([]);
         await expectWhole(url, all);
         expect(await usage(url)).toMatchObject({ bytes: logicalBytes, stored_bytes: storedBytes });

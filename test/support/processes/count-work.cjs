@@ -62,7 +62,7 @@ if (isMainThread) {
     }
     return on.call(this, event, listener);
   };
-  const isWork = ([kind, id]) => kind !== 'result' || !pings.delete(id);
+  const isWork = (message) => message[0] !== 'result' || !pings.delete(message[1]);
   record(MessagePort.prototype, 'postMessage', (messages) =>
     Array.isArray(messages) && messages.some(isWork) ? 'message' : '',
   );
