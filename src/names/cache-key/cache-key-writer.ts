@@ -197,19 +197,22 @@ export class CacheKeyWriter implements KeyCommitter {
       await this.#onWritten(name, blob);
       if (replaced !== undefined) await this.deps.unneededFinder?.onRemoved(replaced);
     };
-    const isWriteOnce = this.deps.rules.isWriteOnce(nameOfKey(name));
+    const { keyRecords, rules } = this.deps;
+    const isWriteOnce = rules.isWriteOnce(nameOfKey(name));
     if (!isWriteOnce && !mustBeNew) return set();
     return this.#locks.hold(textOf(name), async () => {
       if (mustBeNew) await this.#refuseExisting(name, blob);
       // A value that `KeyMigration` has not reached is still under the requested name.
-      for (const each of isWriteOnce ? new Set([requested, name]) : []) {
-        const known = await readCacheKey(this.deps.keyRecords, each);
-        if (known === undefined || !(await this.deps.rules.isHit(known))) continue;
+      const stored = isWriteOnce ? await findCacheKey(keyRecords, name) : undefined;
+      const found =
+        stored ?? (isWriteOnce && requested !== name ? await findCacheKey(keyRecords, requested) : undefined);
+      const known = found?.blob && (found as LiveCacheKey);
+      if (known !== undefined && (await rules.isHit(known))) {
         if (!hashesEqual(known.blob.hash, blob.hash)) {
-          if (await this.deps.rules.isEquivalent(known, blob)) return;
+          if (await rules.isEquivalent(known, blob)) return;
           throw overwriteRefusal('the key');
         }
-        if (each === name) return;
+        if (stored !== undefined) return;
       }
       await set();
     });

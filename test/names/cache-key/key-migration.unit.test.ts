@@ -119,6 +119,17 @@ it('brings no result back that is deleted after the pass has read it', async () 
   expect(await read(resultName('web', hex))).toBeUndefined();
 });
 
+it('protects a write-once result before the pass, and accepts a new one once its copy is deleted', async () => {
+  const { put, migrate, read, keyWriter, store } = await setUp();
+  await put(overGrpc('once'), 'old');
+  const { digest } = await store.write(Buffer.from('new'));
+  await expect(keyWriter.set(overGrpc('once'), digest)).rejects.toMatchObject({ code: 'already_exists' });
+  await migrate();
+  await keyWriter.delete(resultName('once', hex));
+  await keyWriter.set(overGrpc('once'), digest);
+  expect(await read(resultName('once', hex))).toBe('new');
+});
+
 it('leaves no copy behind a clear that it overtakes', async () => {
   const { put, migrate, read, keyRecords, store, clock } = await setUp();
   await put(overGrpc('web'), 'old');
