@@ -115,7 +115,11 @@ it('leaves a key to the write that is in flight', async () => {
 it('brings no result back that is deleted after the pass has read it', async () => {
   const { put, migrate, read, keyWriter } = await setUp();
   await put(overGrpc('web'), 'old');
-  await migrate(undefined, async () => void (await keyWriter.delete(overGrpc('web'))));
+  let deleting: Promise<boolean> | undefined;
+  await migrate(undefined, async () => {
+    deleting ??= keyWriter.delete(overGrpc('web'));
+    await deleting;
+  });
   expect(await read(resultName('web', hex))).toBeUndefined();
 });
 
